@@ -173,3 +173,15 @@ test('the name of a mirror stands for its backup-to, unless a directory has that
   expect(stderr).toContain(`there are no backups in ${m.at('m')}`);
   expect(stderr).toContain(`give ${m.directory}`);
 });
+
+test('a mirror that has backup-to and no backup yet refers to its status', async () => {
+  const m = new BackedUpMirror(new InProcessMirror(scratchDirectory(), []), Buffer.alloc(MIB));
+  await m.do('create m a.img b.img --size 1M');
+  await m.do(`set m backup-to=${m.directory}`);
+  for (const line of ['list m', 'verify m', 'restore m x', 'mount m x']) {
+    const { stderr } = await m.run(`backup ${line}`);
+    expect(stderr).toContain(`there are no backups in ${m.directory}`);
+    expect(stderr).toContain('mirrorctl status m');
+  }
+  expect((await m.run(`backup list ${m.directory}`)).stderr).not.toContain('mirrorctl status');
+});

@@ -1,7 +1,9 @@
 /** Finds the directory of backups that a command line names, by its path or by its mirror. */
 
 import path from 'node:path';
+import { type BackupDirectory, withDirectory } from '../../backup/backup-directory.ts';
 import { BASE } from '../../backup/qcow2-format.ts';
+import { command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { printable, quoted } from '../../core/printable.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
@@ -28,4 +30,25 @@ export async function findBackups(
     printNotes(environment, [printable(note)], word);
   }
   return place;
+}
+
+/** Opens the directory that `word` names. If a mirror has no backup there yet, its status says why. */
+export async function withBackups<Result>(
+  environment: Environment,
+  flags: Flags,
+  word: string,
+  use: (directory: BackupDirectory) => Promise<Result> | Result,
+): Promise<Result> {
+  const place = await findBackups(environment, flags, word);
+  const isMirror = place !== path.resolve(environment.cwd, word);
+  return await withDirectory(place, async (directory) => {
+    try {
+      return await use(directory);
+    } catch (cause) {
+      const isUnknown = cause instanceof MirrorError && cause.code === 'BACKUP_UNKNOWN';
+      if (!isMirror || !isUnknown || directory.backups.length > 0) throw cause;
+      const sentence = 'to see whether the first one is due, is running or has failed: ';
+      throw cause.withHint([step(sentence, command`mirrorctl status ${word}`)]);
+    }
+  });
 }

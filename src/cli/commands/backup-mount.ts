@@ -1,7 +1,6 @@
 /** `mirrorctl backup mount` and `backup umount`: the files of a backup, without a restore. */
 
 import path from 'node:path';
-import { withDirectory } from '../../backup/backup-directory.ts';
 import { nameOf } from '../../backup/backup-series.ts';
 import { chooseBackup } from '../../backup/restore-backup.ts';
 import { command, formatStep, step } from '../../core/advice.ts';
@@ -9,7 +8,7 @@ import { EXIT } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { mountBackup, unmountBackup } from '../../mirror/backup-mount/mount-backup.ts';
 import { BACKUPS, readPartition } from '../args/common-arguments.ts';
-import { findBackups } from '../args/find-backups.ts';
+import { withBackups } from '../args/find-backups.ts';
 import type { Argument, Command } from '../command.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
 import { PROGRESS_FLAG } from '../output/progress.ts';
@@ -53,8 +52,8 @@ export const backupMount: Command = {
     const mountPoint = path.resolve(cwd, input.one('MOUNTPOINT'));
     const dryRun = flags.has('dry-run');
     const request = { mountPoint, partition: readPartition(flags), env, dryRun };
-    const place = await findBackups(environment, flags, input.one('DIR'));
-    return await withDirectory(place, async (directory) => {
+    return await withBackups(environment, flags, input.one('DIR'), async (directory) => {
+      const place = directory.path;
       directory.load('read');
       const wishes = { at: flags.value('at'), isPartial: false };
       const chosen = chooseBackup(directory, wishes, environment.now());

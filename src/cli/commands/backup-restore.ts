@@ -1,6 +1,5 @@
 /** `mirrorctl backup restore`: writes a backup to a file or a disk. */
 
-import { withDirectory } from '../../backup/backup-directory.ts';
 import { nameOf } from '../../backup/backup-series.ts';
 import { chooseBackup, formatNext, type RestoreWishes } from '../../backup/restore-backup.ts';
 import { planDisk } from '../../backup/restore-disk.ts';
@@ -14,7 +13,7 @@ import { resolveWholeFile } from '../../legs/leg-address.ts';
 import { refuseFileOfMirror } from '../../mirror/backup-source.ts';
 import { listMirrors } from '../../state-dir/definition-file.ts';
 import { BACKUPS } from '../args/common-arguments.ts';
-import { findBackups } from '../args/find-backups.ts';
+import { withBackups } from '../args/find-backups.ts';
 import { ownPathsFor } from '../args/find-mirror.ts';
 import type { Flags, FlagTable } from '../args/parse-arguments.ts';
 import type { Command, Flag } from '../command.ts';
@@ -73,8 +72,7 @@ export const command: Command = {
   exitCodes: EXIT_CODES,
 
   async run(environment, input, flags) {
-    const place = await findBackups(environment, flags, input.one('DIR'));
-    return await withDirectory(place, async (directory) => {
+    return await withBackups(environment, flags, input.one('DIR'), async (directory) => {
       directory.load('read');
       const [word, paths] = [input.one('FILE'), ownPathsFor(environment, flags)];
       const file = resolveWholeFile(word, environment.cwd, 'a restored backup');

@@ -1,7 +1,7 @@
 /** The `mirrorctl backup` commands that need only the directory: `list` and `verify`. */
 
 import type { BackupDirectory } from '../../backup/backup-directory.ts';
-import { DAMAGE_FOUND, withDirectory } from '../../backup/backup-directory.ts';
+import { DAMAGE_FOUND } from '../../backup/backup-directory.ts';
 import type { Backup, UsableBackup } from '../../backup/backup-series.ts';
 import { chainOf, isUsable, nameOf, timeOf } from '../../backup/backup-series.ts';
 import { readBreak } from '../../backup/broken-line.ts';
@@ -17,7 +17,7 @@ import { findValidDefinition, listMirrors } from '../../state-dir/definition-fil
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { removeQuietly } from '../../state-dir/write-file.ts';
 import { BACKUPS } from '../args/common-arguments.ts';
-import { findBackups } from '../args/find-backups.ts';
+import { withBackups } from '../args/find-backups.ts';
 import { localMirrors, ownPathsFor } from '../args/find-mirror.ts';
 import type { Flags, Input } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
@@ -37,7 +37,7 @@ type Run = (
 const onDirectory =
   (purpose: 'list' | 'read', run: Run): Command['run'] =>
   async (environment, input, flags) =>
-    await withDirectory(await findBackups(environment, flags, input.one('DIR')), (directory) => {
+    await withBackups(environment, flags, input.one('DIR'), (directory) => {
       directory.load(purpose);
       return run(directory, environment, flags, input);
     });
