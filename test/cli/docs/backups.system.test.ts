@@ -93,6 +93,13 @@ test('the one setting makes a backup, or its failure is shown', async () => {
   await expect.poll(() => m.names, WAIT_LIMIT).toHaveLength(1);
 });
 
+const verify = recipe('List, verify and delete backups');
+test('the backups of a mirror are verified by its name', async () => {
+  const m = await backedUp();
+  await m.do(`set m backup-to=${m.directory}`);
+  await succeeds(verify(m, { 'list m0': 'list m', 'verify m0': 'verify m' }));
+});
+
 const toFile = recipe('Restore a backup');
 test('a second mirror is made only of a whole backup', async () => {
   const m = await backedUp();
