@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
+import koffi from 'koffi';
 import { describe, expect, onTestFinished } from 'vitest';
 import { examplesOf, readDocument } from '../cli/docs/documents.ts';
 import { changeMember, drbdSuperblock } from '../forensics/foreign/superblocks.ts';
@@ -48,6 +49,17 @@ function partition(file: string, input: string): void {
 function inPartition(file: string): void {
   fs.writeFileSync(file, Buffer.concat([blank(MIB), fs.readFileSync(file)]));
   partition(file, '2048,,');
+}
+
+/** Returns a function that tells whether one of the disks was closed by a process that could write to it. */
+function watchLikeUdev(...disks: string[]): () => boolean {
+  const IN_CLOSE_WRITE = 8;
+  const libc = koffi.load('libc.so.6');
+  const fd = libc.func('int inotify_init1(int)')(fs.constants.O_NONBLOCK);
+  onTestFinished(() => fs.closeSync(fd));
+  const watch = libc.func('int inotify_add_watch(int, const char *, uint32_t)');
+  for (const disk of disks) watch(fd, disk, IN_CLOSE_WRITE);
+  return () => libc.func('long read(int, void *, size_t)')(fd, Buffer.alloc(4096), 4096) > 0;
 }
 
 describe('create', () => {
@@ -198,6 +210,20 @@ describe('import of md', () => {
     for (const [line] of plan.matchAll(/dd if=.*/g))
       execFileSync('sh', ['-c', line], { stdio: 'pipe' });
     expect(read('a').equals(files.a)).toBe(true);
+  });
+
+  test('opens no member for writing before it takes it over, because udev would assemble the array', async () => {
+    const { mirror, at, toDisks } = bench(pair('md-crash'));
+    toDisks('a', 'b');
+    const wasClosedAfterWriting = watchLikeUdev(at('a'), at('b'));
+    await mirror.do('import', 'm', 'a', 'b', '--read-write', '--dry-run');
+    await mirror.do('import', 'm', 'a', 'b');
+    await mirror.do('activate', 'm', '--read-write', '--dry-run');
+    await mirror.activate();
+    await mirror.do('deactivate', 'm');
+    expect(wasClosedAfterWriting()).toBe(false);
+    await mirror.activate('--read-write');
+    expect(wasClosedAfterWriting()).toBe(true);
   });
 
   test('never reads a stale member, and asks before it overwrites it', async () => {

@@ -216,7 +216,9 @@ async function detach(
     !isConfirmed &&
     (environment.canAsk || request.source !== null || request.logIntent === 'init')
   ) {
-    const { notes, loss, close } = await prepareWithSource(environment, flags, mirror, request);
+    // Members of md must not be opened for writing before the daemon holds them (`isTrial`).
+    const ahead = { ...request, dryRun: flags.has('read-write') };
+    const { notes, loss, close } = await prepareWithSource(environment, flags, mirror, ahead);
     close();
     if (loss !== null) printNotes(environment, notes);
     await confirmLoss(environment, flags, loss);

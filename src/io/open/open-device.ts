@@ -63,6 +63,11 @@ export interface DeviceRequest {
   readonly role: 'leg' | 'log';
   readonly path: string;
   readonly access: DeviceAccess;
+  /**
+   * The caller only finds out whether it could write, so a disk is claimed, but opened for reading.
+   * Otherwise udev would examine the disk when it is closed, and assemble an md array from it.
+   */
+  readonly isTrial?: boolean;
   readonly offsetBytes: ByteCount;
   /** Null: to the end of the device. */
   readonly lengthBytes: ByteCount | null;
@@ -179,9 +184,7 @@ function isLockedByUnknown(error: unknown, { role }: DeviceRequest): boolean {
 function openLocal(request: DeviceRequest, identity: DeviceIdentity): OpenDevice {
   const { access, path } = request;
   const isWritable = access === 'write';
-  const exclusive = isWritable && identity.kind === 'block' ? O_EXCL : 0;
-  const flags = (isWritable ? O_RDWR : O_RDONLY) | exclusive;
-  const fd = convertErrors(request, () => fs.openSync(path, flags), identity);
+  const fd = convertErrors(request, () => openAs(request, identity), identity);
   try {
     if (access !== 'peek') lock(request, fd, identity);
     const { kind } = identity;
@@ -208,9 +211,20 @@ function openLocal(request: DeviceRequest, identity: DeviceIdentity): OpenDevice
   }
 }
 
+function openAs({ access, path, isTrial }: DeviceRequest, { kind }: DeviceIdentity): number {
+  if (access !== 'write') return fs.openSync(path, O_RDONLY);
+  if (kind !== 'block') return fs.openSync(path, O_RDWR);
+  if (!isTrial) return fs.openSync(path, O_RDWR | O_EXCL);
+  fs.accessSync(path, fs.constants.W_OK);
+  return fs.openSync(path, O_RDONLY | O_EXCL);
+}
+
 function lock(request: DeviceRequest, fd: number, identity: DeviceIdentity): void {
   const type = request.access === 'write' ? 'write' : 'read';
-  const result = lockFile(fd, type);
+  // Only a descriptor that can write gets an exclusive lock.
+  const isDiskOnTrial = request.isTrial === true && identity.kind === 'block';
+  if (isDiskOnTrial && isLockedElsewhere(fd, type)) throw heldError(request, identity);
+  const result = lockFile(fd, isDiskOnTrial ? 'read' : type);
   if (result === -EAGAIN) throw heldError(request, identity);
   if (result < 0) throw lockError(request, result);
   if (type === 'write' && identity.kind === 'block') checkBackingFile(request, identity);

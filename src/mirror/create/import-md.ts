@@ -11,7 +11,8 @@ import {
   type RaidVerdict,
   STANDING_WORDS,
 } from '../../forensics/foreign/raid-members.ts';
-import { identityAt } from '../../io/identity/device-identity.ts';
+import { blockNumberIn, identityAt } from '../../io/identity/device-identity.ts';
+import { namesIn } from '../../io/open/device-holders.ts';
 import { findOnlineLegs, formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { findLockedLegs } from '../../legs/identity/legs-in-use.ts';
 import { commandToRead } from '../../legs/leg-address.ts';
@@ -215,11 +216,22 @@ function refuseCopies(members: readonly Member[]): void {
 async function refuseRunning(definition: MirrorDefinition): Promise<void> {
   const [locked] = await findLockedLegs({ ...definition, readOnly: false });
   if (locked === undefined) return;
+  const { path } = locked.facts;
+  const array = findArrayOn(String(path)) ?? '/dev/mdN';
   const hint: Advice = [
-    step('if the array is running, unmount it, then: ', command`mdadm --stop /dev/mdN`),
-    step('or copy it to another disk: ', command`mirrorctl create NAME /dev/mdN NEW`),
+    step('if the array is running, unmount it, then: ', command`mdadm --stop ${array}`),
+    step('or copy it to another disk: ', command`mirrorctl create NAME ${array} NEW`),
   ];
   throw locked.withHint(hint);
+}
+
+/** As /dev/md0; null: no running array has the whole device. */
+function findArrayOn(device: string): string | null {
+  const identity = identityAt(device);
+  if (identity?.kind !== 'block') return null;
+  const holders = namesIn(`/sys/dev/block/${blockNumberIn(identity.id)}/holders`);
+  const array = holders.find((name) => name.startsWith('md'));
+  return array === undefined ? null : `/dev/${array}`;
 }
 
 function describeMembers(members: readonly Member[], { standings }: RaidVerdict): string[] {

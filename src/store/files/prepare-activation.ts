@@ -81,7 +81,7 @@ export async function prepareActivation(
   const { stored, notes } = await readStored(request);
   const { definition } = stored;
   const isReadOnly = request.readOnly ?? definition.readOnly;
-  const available = await openDevices(stored, isReadOnly);
+  const available = await openDevices(stored, isReadOnly, request.dryRun);
   const { devices, missing } = available;
   try {
     const takeOver = prepareTakeOver(request.paths, definition, isReadOnly);
@@ -167,9 +167,14 @@ function createSideFiles(
   };
 }
 
-async function openDevices(stored: StoredInput, isReadOnly: boolean): Promise<OpenedDevices> {
+async function openDevices(
+  stored: StoredInput,
+  isReadOnly: boolean,
+  isTrial: boolean,
+): Promise<OpenedDevices> {
   const { definition, stateFile, source } = stored;
-  const requests = deviceRequests(definition, isReadOnly ? 'read' : 'write');
+  const access = isReadOnly ? 'read' : 'write';
+  const requests = deviceRequests(definition, access).map((one) => ({ ...one, isTrial }));
   const mayBeMissing = (_: number, error: MirrorError) => stateFile !== null || isAbsence(error);
   const missing = findOfflineLegs(definition);
   const opened = await openAvailable(requests, mayBeMissing, missing).catch(expected);
