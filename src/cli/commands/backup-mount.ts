@@ -44,7 +44,7 @@ export const backupMount: Command = {
   ],
   notes: [
     'It verifies the whole backup, mounts it read-only, and returns. A journal is replayed in a temporary file, so the backup never changes. Until `backup umount` or `umount`, jobs go on making backups, but remove none.',
-    'It needs qemu-nbd and nbdfuse. Without root it also needs fuse2fs, and mounts only ext2, ext3 and ext4. For LUKS or LVM, use `backup restore`.',
+    'It needs qemu-nbd and nbdfuse. Without root it also needs fuse2fs, and mounts only ext2, ext3 and ext4. For LUKS, LVM, or a file system with a part on another device, use `backup restore`.',
   ],
 
   async run(environment, input, flags) {
