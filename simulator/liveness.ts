@@ -11,6 +11,8 @@ import { NOTHING_LOST } from './simulation-event.ts';
 import { violate } from './violation.ts';
 
 const ROUNDS_MAX = 400;
+/** An engine that starts operations for so long without any tick repeats itself. */
+const OPERATION_ROUNDS_MAX = 10_000;
 const RESTARTS_MAX = 3;
 /** Longer than any pause of recovery or the sweep. */
 const TICK = 5_000;
@@ -154,7 +156,8 @@ function restoreDevices(mirror: SimulatedMirror): void {
 
 /** Ends the selected operations successfully, and those that follow from them. */
 function end(mirror: SimulatedMirror, isChosen: (name: string) => boolean): void {
-  for (;;) {
+  for (let round = 0; ; round += 1) {
+    if (round > OPERATION_ROUNDS_MAX) violate(`operations never end: ${describe(mirror)}`);
     const chosen = [...mirror.operations.keys()].filter(isChosen);
     if (chosen.length === 0) return;
     for (const operation of chosen) {

@@ -551,7 +551,7 @@ export class RecoveryPath {
     const { syncMap, log, now } = this.#state;
     const isFree = (region: RegionIndex) => this.#isFree(region) && log.admits(region);
     const canClaim = (region: RegionIndex) =>
-      intersection(syncMap.outOfSyncLegs(region), this.#workingLegs) !== NO_LEGS &&
+      intersection(syncMap.lackingLegs(region), this.#workingLegs) !== NO_LEGS &&
       syncMap.isRecoverable(region) &&
       isFree(region);
     // A claimed region whose copy has not started may become the trial.

@@ -180,15 +180,21 @@ export class SyncMap {
     return this.#canRecover(region, this.outOfSyncLegs(region));
   }
 
+  /** The legs that are out of sync in `region`, and not held there. */
+  lackingLegs(region: RegionIndex): LegMask {
+    const held = union(this.#heldLegs, this.#heldIn.get(region) ?? NO_LEGS);
+    return without(this.outOfSyncLegs(region), held);
+  }
+
   /** The first recoverable region from `from` to the last region that one of `legs` needs, or null. */
   nextRecoverable(from: number, legs: LegMask = this.#onlineLegs): RegionIndex | null {
     if (this.#recoverableCount === 0) return null;
     if (legsOf(legs).every((leg) => this.outOfSyncCount(leg) === 0)) return null;
     const masks = this.#outOfSync;
-    for (let region = from; region < masks.length; region += 1) {
+    for (let region = from as RegionIndex; region < masks.length; region++) {
       const mask = masks[region] as LegMask;
-      if (intersection(mask, legs) !== NO_LEGS && this.#canRecover(region, mask))
-        return region as RegionIndex;
+      if (intersection(mask, legs) === NO_LEGS || !this.#canRecover(region, mask)) continue;
+      if (intersection(this.lackingLegs(region), legs) !== NO_LEGS) return region;
     }
     return null;
   }
