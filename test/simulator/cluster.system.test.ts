@@ -117,3 +117,7 @@ test('a leg that only the engine has made the primary is not read after it has l
   expect(run(true)).toThrow('lacks an acknowledged write');
   expect(run(false)).not.toThrow();
 });
+
+test('a node with a longer lease is not served while a write of its dead predecessor hangs', () => {
+  expect(runCluster(3231)).toBeNull();
+});

@@ -12,6 +12,8 @@
  * Invariants:
  * - a node is served only for half of its lease after the beginning of the last complete poll, so a
  *   leg that writes no `seen` for longer than that serves no dead node (lease-times.ts);
+ * - while I/O of a dead node is in flight, no node is served for longer than that one would be, because
+ *   the others end its marks after that time;
  * - when the leg may have lost unflushed writes (another incarnation), all regions that were marked or
  *   torn are missing on it before it serves a node. If it was the primary, another leg becomes the
  *   primary first. It may still have every flushed write (flushed-writes.ts);
@@ -81,6 +83,8 @@ export class NodeFence {
   readonly #sequence = new TransactionSequence(this.#run());
   #now = 0;
   #members: Leases = new Map();
+  /** The shortest lease of the former members that are not cut off yet. */
+  #leavingLease = Number.POSITIVE_INFINITY;
   /** Nodes that may wrongly regard this leg as the primary. */
   #outdated: ReadonlySet<string> = new Set();
   /** The beginning of the last complete poll. */
@@ -155,6 +159,7 @@ export class NodeFence {
   /** No other node is connected, and no I/O of others is in flight. */
   cutOff(): void {
     this.#isCutOff = true;
+    this.#leavingLease = Number.POSITIVE_INFINITY;
   }
 
   /** Polls the sessions soon, because a node asks for the leg. */
@@ -171,7 +176,8 @@ export class NodeFence {
   /** True if the leg may carry out a request of this node now. */
   admits(owner: string, now: number): boolean {
     const lease = this.#members.get(owner);
-    return lease !== undefined && !this.#isSetBack && now - this.#polledAt < validityMs(lease);
+    if (lease === undefined || this.#isSetBack) return false;
+    return now - this.#polledAt < validityMs(Math.min(lease, this.#leavingLease));
   }
 
   /**
@@ -203,7 +209,14 @@ export class NodeFence {
       yield* this.#rest(generations);
     }
     this.#generations = null;
-    this.#members = new Map();
+    this.#setMembers(new Map());
+  }
+
+  #setMembers(members: Leases): void {
+    for (const [owner, lease] of this.#members) {
+      if (!members.has(owner)) this.#leavingLease = Math.min(this.#leavingLease, lease);
+    }
+    this.#members = members;
   }
 
   /**
@@ -280,7 +293,7 @@ export class NodeFence {
   }
 
   #learnNodes(snapshot: Answer, primary: Entry, isPrimary: boolean): void {
-    this.#members = leasesIn(snapshot);
+    this.#setMembers(leasesIn(snapshot));
     // Each transaction of a node proves that it knows the primary.
     const outdated = findAll(snapshot, 'seq/').filter(
       (seq) => seq.modRevision < primary.modRevision,
