@@ -167,7 +167,7 @@ export type Effect =
       readonly offset: ByteOffset;
       readonly length: ByteCount;
       readonly uncached: boolean;
-      /** False: the sums of equal blocks are not used, so remote legs need not send them. */
+      /** False: the sums of equal blocks are not used, so remote legs need not send their data. */
       readonly needsSums: boolean;
     }
   /** At most one in flight; the range may be written meanwhile. Ends as `holeFound`. */

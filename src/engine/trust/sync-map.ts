@@ -182,8 +182,11 @@ export class SyncMap {
 
   /** The legs that are out of sync in `region`, and not held there. */
   lackingLegs(region: RegionIndex): LegMask {
-    const held = union(this.#heldLegs, this.#heldIn.get(region) ?? NO_LEGS);
-    return without(this.outOfSyncLegs(region), held);
+    return without(this.outOfSyncLegs(region), this.#heldAt(region));
+  }
+
+  #heldAt(region: number): LegMask {
+    return union(this.#heldLegs, this.#heldIn.get(region) ?? NO_LEGS);
   }
 
   /** The first recoverable region from `from` to the last region that one of `legs` needs, or null. */
@@ -202,8 +205,7 @@ export class SyncMap {
   #canRecover(region: number, outOfSync: LegMask): boolean {
     const targets = intersection(outOfSync, this.#onlineLegs);
     if (targets === NO_LEGS) return false;
-    const held = union(this.#heldLegs, this.#heldIn.get(region) ?? NO_LEGS);
-    return without(targets, held) !== NO_LEGS && targets !== this.#onlineLegs;
+    return without(targets, this.#heldAt(region)) !== NO_LEGS && targets !== this.#onlineLegs;
   }
 
   /** Of the legs that are `outOfSync`, those that are not `unconfirmed` are behind. */
