@@ -218,7 +218,7 @@ async function prepareSpare(
   ];
   await refuseGivenTwice(paths, definition, place);
   if (openLeg(extent).isToBeCreated()) return { ...place, consent: OF_NEW_FILE };
-  closeDevices(await openLegs([{ ...extent, role: 'leg', access: 'write', isTrial: true }]));
+  closeDevices(await openLegs([{ ...extent, role: 'leg', access: 'write', isDryRun: true }]));
   await refuseUnfitServers([place], false);
   const { mark, isEmpty } = await readSpare(place, sizeBytes);
   const doubt = judgeSpare(mark, mark, isEmpty);

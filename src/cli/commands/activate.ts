@@ -216,7 +216,7 @@ async function detach(
     !isConfirmed &&
     (environment.canAsk || request.source !== null || request.logIntent === 'init')
   ) {
-    // Members of md must not be opened for writing before the daemon holds them (`isTrial`).
+    // Members of md must not be opened for writing before the daemon holds them (`isDryRun`).
     const ahead = { ...request, dryRun: flags.has('read-write') };
     const { notes, loss, close } = await prepareWithSource(environment, flags, mirror, ahead);
     close();

@@ -67,7 +67,7 @@ export interface DeviceRequest {
    * The caller only finds out whether it could write, so a disk is claimed, but opened for reading.
    * Otherwise udev would examine the disk when it is closed, and assemble an md array from it.
    */
-  readonly isTrial?: boolean;
+  readonly isDryRun?: boolean;
   readonly offsetBytes: ByteCount;
   /** Null: to the end of the device. */
   readonly lengthBytes: ByteCount | null;
@@ -211,10 +211,10 @@ function openLocal(request: DeviceRequest, identity: DeviceIdentity): OpenDevice
   }
 }
 
-function openAs({ access, path, isTrial }: DeviceRequest, { kind }: DeviceIdentity): number {
+function openAs({ access, path, isDryRun }: DeviceRequest, { kind }: DeviceIdentity): number {
   if (access !== 'write') return fs.openSync(path, O_RDONLY);
   if (kind !== 'block') return fs.openSync(path, O_RDWR);
-  if (!isTrial) return fs.openSync(path, O_RDWR | O_EXCL);
+  if (!isDryRun) return fs.openSync(path, O_RDWR | O_EXCL);
   fs.accessSync(path, fs.constants.W_OK);
   return fs.openSync(path, O_RDONLY | O_EXCL);
 }
@@ -222,9 +222,9 @@ function openAs({ access, path, isTrial }: DeviceRequest, { kind }: DeviceIdenti
 function lock(request: DeviceRequest, fd: number, identity: DeviceIdentity): void {
   const type = request.access === 'write' ? 'write' : 'read';
   // Only a descriptor that can write gets an exclusive lock.
-  const isDiskOnTrial = request.isTrial === true && identity.kind === 'block';
-  if (isDiskOnTrial && isLockedElsewhere(fd, type)) throw heldError(request, identity);
-  const result = lockFile(fd, isDiskOnTrial ? 'read' : type);
+  const isDryRunOnDisk = request.isDryRun === true && identity.kind === 'block';
+  if (isDryRunOnDisk && isLockedElsewhere(fd, type)) throw heldError(request, identity);
+  const result = lockFile(fd, isDryRunOnDisk ? 'read' : type);
   if (result === -EAGAIN) throw heldError(request, identity);
   if (result < 0) throw lockError(request, result);
   if (type === 'write' && identity.kind === 'block') checkBackingFile(request, identity);

@@ -85,7 +85,7 @@ export async function findLockedLegs(definition: MirrorDefinition): Promise<Mirr
 }
 
 function tryLock(leg: DeviceRequest): MirrorError | null {
-  const opened = attempt(() => closeDevices(openDevices([{ ...leg, isTrial: true }])));
+  const opened = attempt(() => closeDevices(openDevices([{ ...leg, isDryRun: true }])));
   return !opened.ok && opened.error.code === 'LEG_LOCKED' ? opened.error : null;
 }
 

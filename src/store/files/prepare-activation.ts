@@ -170,11 +170,11 @@ function createSideFiles(
 async function openDevices(
   stored: StoredInput,
   isReadOnly: boolean,
-  isTrial: boolean,
+  isDryRun: boolean,
 ): Promise<OpenedDevices> {
   const { definition, stateFile, source } = stored;
   const access = isReadOnly ? 'read' : 'write';
-  const requests = deviceRequests(definition, access).map((one) => ({ ...one, isTrial }));
+  const requests = deviceRequests(definition, access).map((one) => ({ ...one, isDryRun }));
   const mayBeMissing = (_: number, error: MirrorError) => stateFile !== null || isAbsence(error);
   const missing = findOfflineLegs(definition);
   const opened = await openAvailable(requests, mayBeMissing, missing).catch(expected);
