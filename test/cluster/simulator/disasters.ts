@@ -39,6 +39,9 @@ export function losePrimary(cluster: SimulatedCluster): void {
     crash(cluster);
     if (!isGoneAtOnce) beginRecovery(cluster);
   }
+  // A write of a dead node can hang in a leg for longer than the successor waits. That leg then
+  // misses writes, and can replace the primary only after its resync.
+  if (network.counts.has('start without a leg')) cluster.run(0);
   const gone = primaryOf(cluster);
   // The others return in any order.
   if (isGoneAtOnce) for (const leg of legs) cluster.takeAway(leg, network.outageEnd());

@@ -218,7 +218,12 @@ export class SimulatedCluster {
       (prefix) => this.network.etcd.entries(all(prefix)).length === 0,
     );
     const isIdle = serving.every(({ client }) => client.isIdle);
-    return isServed && isIdle && isRedundant && this.checker.isAllClean;
+    // A node that has not heard of a resync by another one still writes only the primary.
+    const isKnown = serving.every(({ node }) => {
+      const log = node?.contents.log;
+      return log?.cleanCount() === log?.regionCount;
+    });
+    return isServed && isIdle && isRedundant && isKnown && this.checker.isAllClean;
   }
 
   #passTime(step: number): void {

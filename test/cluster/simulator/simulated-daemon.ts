@@ -147,6 +147,7 @@ export class SimulatedDaemon {
     const node = new SimulatedNode(this.#parts, joined, this.#lives, this, abandoned);
     if (before !== null) checkRejoin(before.engine, node.engine);
     this.#parts.network.count(joined.isAfterGap ? 'session after a gap' : 'activation');
+    if (joined.missing.size > 0) this.#parts.network.count('start without a leg');
     this.#options.changeNode?.(node);
     this.node = node;
     this.#logClient = node.client;
@@ -228,22 +229,27 @@ export class SimulatedDaemon {
     };
   }
 
-  /** A leg that does not answer, or does not admit the node for some seconds, is missing. */
+  /**
+   * Asks all legs at the same time, as the daemon does. A leg that does not answer, or does not admit
+   * the node for some seconds, is missing.
+   */
   *#attachLegs(owner: string): Steps<AttachedLegs<true>> {
     const { network, legs } = this.#parts;
     const missing = new Map<number, true>();
     const lives = legs.map(({ life }) => life);
     const end = network.now + LEASE;
     for (const leg of legs) leg.fence.pollSoon();
-    for (const leg of legs) {
-      const isLost = (): boolean =>
-        !leg.isUp(network.now) ||
-        !network.reaches(this.client.machine, leg.id) ||
-        network.now > end;
-      yield* until(() => isLost() || leg.attach(owner, network.now));
-      if (isLost()) missing.set(leg.index, true);
-      lives[leg.index] = leg.life;
-    }
+    const undecided = new Set(legs);
+    yield* until(() => {
+      for (const leg of undecided) {
+        const isReachable = leg.isUp(network.now) && network.reaches(this.client.machine, leg.id);
+        if (!isReachable || network.now > end) missing.set(leg.index, true);
+        else if (!leg.attach(owner, network.now)) continue;
+        lives[leg.index] = leg.life;
+        undecided.delete(leg);
+      }
+      return undecided.size === 0;
+    });
     yield* until(() => this.#logClient?.phase !== 'joining');
     this.#lives = lives;
     const own = legs.filter(({ index }) => this.client.machine === `host${index}`);
