@@ -117,9 +117,12 @@ testUnless(noMachine)(
   },
 );
 
-/** Disks: a the root file system, b the state directory, c and d the legs, e no leg. */
-const ASK_UDEV = `${ENTER_ROOT}
+/** Disks: a the root file system, b the state directory, c and d the legs, e no leg, f and g in use. */
+const EXAMINE_DISKS = `${ENTER_ROOT}
 mount -t ext4 /dev/vdb /r/srv
+modprobe -a raid1 dm_mirror
+MDADM_NO_UDEV=1 mdadm --create /dev/md7 --run --quiet --level 1 --raid-devices 2 /dev/vdf missing
+dmsetup create secret --table '0 2048 linear /dev/vdg 0'
 export MIRRORCTL_STATE_DIR=/srv/state
 chroot /r /bin/node /use.mjs
 for disk in vdc vdd vde; do
@@ -129,20 +132,39 @@ done
 
 const USE_MIRROR = `
 import { createMirror } from '/mirrorctl/dist/index.js';
-import { whileActive } from '/mirrorctl/test/tools/kernel-vm/in-process.mjs';
+import { run, whileActive } from '/mirrorctl/test/tools/kernel-vm/in-process.mjs';
 const options = { stateDir: '/srv/state', sizeBytes: ${SIZE}, confirmed: true };
 await createMirror('m', ['/dev/vdc', '/dev/vdd'], options);
 await whileActive('m', options.stateDir);
+await run(['import', 'array', '/dev/vdf']);
+await run(['create', 'other', '/dev/vdg']);
 `;
 
-testUnless(noMachine)('udev does not hide a disk that has the serial number of a leg', async () => {
+async function examineDisks(): Promise<string> {
   const directory = scratchDirectory();
   const at = (name: string) => path.join(directory, name);
   mkdirSync(at('empty'));
   const state = makeFileSystem(at('state'), 16 * MIB, at('empty'));
-  const disks = ['A', 'B', 'A'].map(
+  const disks = ['A', 'B', 'A', 'F', 'G'].map(
     (serial, index) => `${makeFile(at(String(index)), SIZE, 'zero')},serial=${serial}`,
   );
-  const said = await runInMachine(directory, ASK_UDEV, [root, state, ...disks]);
-  expect(said).toContain('vdc MIRRORCTL_LEG=1\nvdd MIRRORCTL_LEG=1\nvde MIRRORCTL_LEG=0');
+  return await runInMachine(directory, EXAMINE_DISKS, [root, state, ...disks]);
+}
+
+/** The next tests share one start of the machine. */
+let examined: Promise<string> | undefined;
+
+testUnless(noMachine)('udev does not hide a disk that has the serial number of a leg', async () => {
+  examined ??= examineDisks();
+  expect(await examined).toContain('vdc MIRRORCTL_LEG=1\nvdd MIRRORCTL_LEG=1\nvde MIRRORCTL_LEG=0');
 });
+
+testUnless(noMachine)(
+  'a disk that md or dm uses is refused with the path of its user',
+  async () => {
+    examined ??= examineDisks();
+    const said = await examined;
+    expect(said).toMatch(/vdf is used by \/dev\/md7 .*mdadm --stop \/dev\/md7/s);
+    expect(said).toContain('vdg is used by /dev/mapper/secret');
+  },
+);

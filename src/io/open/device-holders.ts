@@ -25,7 +25,7 @@ import { isBackedBySync } from '../syscalls/loop-backing.ts';
 export const THIS_PROCESS = 'this process';
 const WHOLE = { offsetBytes: 0, lengthBytes: Infinity };
 
-/** For example "mounted at /mnt", "used by dm-0" or "process 4711 (qemu-img)"; null: unknown. */
+/** For example "mounted at /mnt", "used by /dev/md0" or "process 4711 (qemu-img)"; null: unknown. */
 export function describeHolder({ id, kind }: Pick<DeviceIdentity, 'id' | 'kind'>): string | null {
   return describeKernelUse({ id, kind }) ?? describeProcess(id, kind === 'file');
 }
@@ -186,9 +186,17 @@ export function findMountedDevice(fd: number): string | null {
 export function describeBlockHolder(number: string): string | null {
   const mountPoint = mountPointOf(number);
   if (mountPoint !== null) return `mounted at ${mountPoint}`;
-  const holders = namesIn(`/sys/dev/block/${number}/holders`);
+  const holders = devicesOn(number);
   if (holders.length > 0) return `used by ${holders.join(', ')}`;
   return isSwap(number) ? 'in use as swap' : null;
+}
+
+/** The devices that are built on a block device, as /dev/md0 or /dev/mapper/secret. */
+export function devicesOn(number: string): string[] {
+  return namesIn(`/sys/dev/block/${number}/holders`).map((name) => {
+    const mapped = readSysfs(`/sys/class/block/${name}/dm/name`);
+    return mapped === null ? `/dev/${name}` : `/dev/mapper/${mapped}`;
+  });
 }
 
 /** Where the file system on a block device is mounted; null: nowhere, or there is no device. */

@@ -12,7 +12,7 @@ import {
   STANDING_WORDS,
 } from '../../forensics/foreign/raid-members.ts';
 import { blockNumberIn, identityAt } from '../../io/identity/device-identity.ts';
-import { namesIn } from '../../io/open/device-holders.ts';
+import { devicesOn } from '../../io/open/device-holders.ts';
 import { findOnlineLegs, formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { findLockedLegs } from '../../legs/identity/legs-in-use.ts';
 import { commandToRead } from '../../legs/leg-address.ts';
@@ -229,9 +229,7 @@ async function refuseRunning(definition: MirrorDefinition): Promise<void> {
 function findArrayOn(device: string): string | null {
   const identity = identityAt(device);
   if (identity?.kind !== 'block') return null;
-  const holders = namesIn(`/sys/dev/block/${blockNumberIn(identity.id)}/holders`);
-  const array = holders.find((name) => name.startsWith('md'));
-  return array === undefined ? null : `/dev/${array}`;
+  return devicesOn(blockNumberIn(identity.id)).find((one) => one.startsWith('/dev/md')) ?? null;
 }
 
 function describeMembers(members: readonly Member[], { standings }: RaidVerdict): string[] {
