@@ -408,6 +408,15 @@ for (const [session, disks, offset] of [
   });
 }
 
+test('scan advises no import of a member whose array uses the other one', async () => {
+  const { mirror, at } = bench(pair('md-crash'));
+  const sources = async () =>
+    JSON.parse(await mirror.do('scan', at('a'), at('b'), '--json')).sources;
+  expect(await sources()).toHaveLength(1);
+  attachLoop(at('a'));
+  expect(await sources()).toEqual([]);
+});
+
 /** Runs the first example of a chapter, with the disks in the directory of the mirror. */
 async function followManual(mirror: InProcessMirror, heading: string): Promise<void> {
   const [, chapter = ''] = readDocument('docs/existing-data.md').split(`# ${heading}\n`);

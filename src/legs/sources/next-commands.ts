@@ -7,7 +7,7 @@ import { mirrorsIn } from '../../forensics/foreign/lvm-mirrors.ts';
 import { type LvmEvidence, readLvm } from '../../forensics/foreign/lvm-volume.ts';
 import { readMdMember } from '../../forensics/foreign/md-member.ts';
 import type { VolumeReader } from '../../forensics/foreign/raid-members.ts';
-import { describeContent } from '../../io/identity/device-content.ts';
+import { type DeviceContent, describeContent } from '../../io/identity/device-content.ts';
 import { formatPlace } from '../../schema/definition.ts';
 import { isMirrorName } from '../../state-dir/paths.ts';
 import type { ScannedDevice } from '../scan-storage.ts';
@@ -32,17 +32,24 @@ export function findSources(devices: readonly ScannedDevice[]): FoundSource[] {
     ({ usedBy, labels, content }) =>
       usedBy === null && labels.length === 0 && ['known', 'data'].includes(content.kind),
   );
-  const inVolumes = [...findArrays(unused), ...findVolumeGroups(unused)];
-  const isTaken = (file: string): boolean =>
-    inVolumes.some(({ places }) =>
-      places.some((one) => one === file || one.startsWith(`${file}@`)),
-    );
+  const used = devices.filter(({ usedBy, content }) => usedBy !== null && isMdMember(content));
+  const inVolumes = [...findArrays([...unused, ...used]), ...findVolumeGroups(unused)];
+  const isTaken = (file: string): boolean => inVolumes.some((source) => liesOn(source, file));
+  // The member that an array does not use may have failed long ago.
+  const isRunning = (source: FoundSource): boolean =>
+    used.some((device) => liesOn(source, device.path));
   // The partitions of a disk are listed themselves.
   const isWhole = ({ type, content }: ScannedDevice): boolean =>
     type === 'file' || content.kind !== 'known' || content.usage !== 'partitions';
   const others = unused.filter((device) => isWhole(device) && !isTaken(device.path));
-  return [...inVolumes, ...others.map(sourceOfDevice)];
+  return [...inVolumes.filter((source) => !isRunning(source)), ...others.map(sourceOfDevice)];
 }
+
+const isMdMember = (content: DeviceContent): boolean =>
+  content.kind === 'known' && content.type === 'linux_raid_member';
+
+const liesOn = ({ places }: FoundSource, file: string): boolean =>
+  places.some((one) => one === file || one.startsWith(`${file}@`));
 
 function search<Value>(
   devices: readonly ScannedDevice[],
