@@ -60,7 +60,7 @@ export function findLostProtection(
 const KEEP_STATE = 'otherwise keep a current copy of the state directory on another disk';
 
 const NO_SERIAL_NUMBER =
-  'has no serial number, so after a restart of its system a clone is not told from it; give the disk a serial number, or keep clones away from it';
+  'has no serial number that the kernel shows, so after a restart of its system a clone is not told from it; give the disk one (a virtual SCSI disk needs a WWN), or keep clones away from it';
 
 async function ofRemote(uri: string): Promise<string | null> {
   const answer = await readRemoteLeg(uri).catch(expected);

@@ -41,7 +41,7 @@ testUnless(noMounts)('files without attributes and times of birth, also new ones
 testUnless(noLoopDevices)('a disk without a serial number, with or without a label', async () => {
   const disk = growingDisk(scratchDirectory(), 2 * MIB).path;
   expect(await warningsOf(disk, 'b.img', '--size', '1M')).toContain(
-    `m0: leg ${disk} has no serial number, so`,
+    `m0: leg ${disk} has no serial number that the kernel shows, so`,
   );
   expect(await warningsOf(disk, 'b.img', '--size', '2M')).toContain(
     `leg ${disk} has no place for a label (the mirror fills the disk) and no serial number`,
