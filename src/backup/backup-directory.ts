@@ -15,7 +15,7 @@ import { MirrorError } from '../core/errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../core/format-versions.ts';
 import { quoted } from '../core/printable.ts';
 import { fileSystemOf } from '../io/open/device-properties.ts';
-import { lockFile, WRITERS_ONLY } from '../io/open/file-locks.ts';
+import { isLockedElsewhere, lockFile, WRITERS_ONLY } from '../io/open/file-locks.ts';
 import { LARGER_FILES, whyTooLarge } from '../io/open/file-size-limit.ts';
 import { syncDirectory, writeAt } from '../io/syscalls/file-calls.ts';
 import { codeOf, isMediumError, isNoSpace } from '../io/syscalls/io-error.ts';
@@ -128,6 +128,12 @@ export class BackupDirectory {
   /** The newest backup that can be read and those that it lies on, the oldest first. */
   get chain(): UsableBackup[] {
     return chainOf(this.backups.findLast(isUsable));
+  }
+
+  /** Another process reads the backups, as for a mount, so none can be removed. */
+  get isBeingRead(): boolean {
+    const fd = this.base?.fd;
+    return fd !== undefined && isLockedElsewhere(fd, 'write') && !isLockedElsewhere(fd, 'read');
   }
 
   /** The files of the chain that another program may have written, unless a merge has done so. */

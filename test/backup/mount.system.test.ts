@@ -92,7 +92,12 @@ testUnless(cannotMount)(
     const [first] = m.names;
     await m.do('backup mount backups old --dry-run');
     expect(fs.existsSync(m.at('old'))).toBe(false);
+    expect((await m.run('backup list backups')).stderr).toBe('');
     await m.do('backup mount backups old');
+    expect(await m.run('backup list backups')).toMatchObject({
+      exitCode: 0,
+      stderr: expect.stringContaining('none is removed'),
+    });
     expect((await m.run('backup mount backups old')).stderr).toContain('a backup is mounted there');
     expect((await m.run('backup mount backups first')).stderr).toContain('it is not empty');
     expect((await m.run('backup umount first')).stderr).toContain('no backup is mounted');

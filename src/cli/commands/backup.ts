@@ -42,6 +42,8 @@ const onDirectory =
       return run(directory, environment, flags, input);
     });
 
+const BEING_READ = 'a backup is mounted or being read, and none is removed until that ends';
+
 export const backupList: Command = {
   args: [BACKUPS],
   usage: 'NAME|DIR',
@@ -93,6 +95,7 @@ export const backupList: Command = {
     };
     printAnswer(environment, flags, document, lines);
     if (lineBreak !== null) printNotes(environment, [lineBreak], directory.path);
+    if (directory.isBeingRead) printNotes(environment, [BEING_READ], directory.path);
     if (late)
       printNotes(
         environment,
