@@ -102,6 +102,7 @@ export const KNOWN_HISTORIES = {
   'a leg can replace the primary when its recovery ends': `create m a b c --size 48k --region-size 8k --log core; leave a; ${ACTIVATE}; leave b; write 2560+6k`,
   'the advised import omits a leg that the mirror has outgrown': `create m a b --size 48k --region-size 16k; save-state 1; lose-state; import m a | yes; resize m 53760 --grow-legs; ${ACTIVATE}; restore-state 1; mend 2`,
   'set names the legs whose labels do not get a protection': `${TWO}; use a 28k+4k; use b 28k+4k; set m backups=on; lose-state; import m a b`,
+  'a bad sector of an unconfirmed leg is still known after a crash': `create m a b ${SIZE} --log core; unreadable a 0+4k; unreadable b 0+4k; ${ACTIVATE}; check m; crash`,
   'a failed flush of the only leg is reported once': `create m a --size 48k --region-size 16k; ${ACTIVATE}; leave a; leg add m b; return a; resize m 36k | yes; flush`,
   '--source does not forget the bad sectors of the source': `create m a ${SIZE} --checksums; use a 32k+4k; unreadable a 44k+4k; ${ACTIVATE}; advice 5; mend 0`,
   'the advice for a touched leg keeps the bad sector that a read has met': `create m a --size 48k --region-size 8k; ${ACTIVATE}; unreadable a 36k+4k; read 36k+4k; deactivate m; touch a; advice 4`,

@@ -321,7 +321,9 @@ export class SalvagePath {
       damage.remove(range, without(targets, failedTargets));
     } else if (isInOneUnit(range, sectorBytes)) {
       const inSync = intersection(from, syncMap.inSyncLegs(region));
-      if (read === 'unreadable') damage.addUnreadable(range, inSync);
+      // An unconfirmed leg counts as a copy, too, so its bad sectors must outlast the daemon.
+      const current = intersection(from, syncMap.currentLegs(region));
+      if (read === 'unreadable') damage.addUnreadable(range, current);
       if (read === 'damaged' && !this.#state.trust.unsettled.has(region))
         damage.addWrong([range], inSync);
     }
