@@ -131,6 +131,20 @@ test('a mirror gets a whole backup or nothing', async () => {
   expect(holds(m, 'b.img', m.contents.get(m.names[0]))).toBe(true);
 });
 
+const toNewDisks = recipe('If all disks are lost');
+test('a mirror that has lost its legs gets a whole backup on two new ones, or nothing', async () => {
+  const m = await backedUp();
+  await m.do('deactivate m');
+  for (const leg of ['a.img', 'b.img']) fs.rmSync(m.at(leg));
+  const words = { '/dev/disk/by-id/DISK-d': 'd.img --yes', '/dev/disk/by-id/DISK-e': 'e.img' };
+  await failsWithDamage(m, () => toNewDisks(m, words));
+  expect(['d.img', 'e.img'].filter((leg) => fs.existsSync(m.at(leg)))).toEqual([]);
+  await succeeds(toNewDisks(m, words));
+  await m.mirror.activate();
+  await m.mirror.inSync();
+  expect([holds(m, 'd.img'), holds(m, 'e.img')]).toEqual([true, true]);
+});
+
 const [byHand, singleFile] = [recipe('Back up by hand'), recipe('Restore single files')];
 for (const [kind, size] of [
   ['ext4', '16M'],
