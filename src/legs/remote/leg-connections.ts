@@ -288,7 +288,7 @@ export class LegConnections {
       // Read after the leg was attached, because another owner could change it before.
       const content = place.connection === 0 ? await this.#describe(opened, attempt.signal) : null;
       // Requests would be repeated there, and reads answered with data of another mirror.
-      if (this.#data !== null && content !== null && content.data !== this.#data) {
+      if (content !== null && !this.#isExpected(content)) {
         throw refusedError(
           'changed',
           'the server has another file, or its data was changed by others',
@@ -303,6 +303,13 @@ export class LegConnections {
     } finally {
       clearTimeout(timer);
     }
+  }
+
+  /** Before the first attachment, only the medium is known that the activation has examined. */
+  #isExpected({ data, found }: LegContent): boolean {
+    if (this.#data !== null) return data === this.#data;
+    const { medium = null } = this.#device.identity;
+    return medium === null || found?.identity === medium;
   }
 
   #noteFailure(error: Error): void {
@@ -378,6 +385,7 @@ interface LegContent extends Pick<LegReport, 'hasDigests' | 'space'> {
   /** Its incarnation; null: the server is not `leg serve`. */
   readonly life: string | null;
   readonly data: string;
+  readonly found?: LegReport['found'];
 }
 
 function refusedError(refusal: Refusal, reason: string): MirrorError {

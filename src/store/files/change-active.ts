@@ -295,7 +295,7 @@ export class ActiveChanges {
     const device = devices[leg] as OpenDevice;
     await this.#host.refuseExposed(leg);
     const { legs } = await this.#host.snapshot();
-    const { connection, servedData, writtenBy = null } = legs[leg] ?? {};
+    const { connection, servedData = null, writtenBy = null } = legs[leg] ?? {};
     if (writtenBy !== null) return { leg: place, isBlank: true };
     const isOpen = !missing.has(leg);
     const isThere = connection?.connected !== false && (await isOpenAt(device, place.path));
@@ -304,8 +304,9 @@ export class ActiveChanges {
     if (facts === undefined || facts instanceof MirrorError || facts.found === null) {
       return { leg: place, isBlank: null };
     }
-    // A leg that is open has no stamp, but its server knows whether others could write to it.
-    const isWritten = isOpen && connection != null && facts.server?.data !== servedData;
+    // A leg that is open has no stamp, but its server knows whether others could write to it
+    // since it was last attached.
+    const isWritten = isOpen && servedData !== null && facts.server?.data !== servedData;
     const { stateFile } = this.#files;
     const judged = judgeLeg(stateFile, stateFile.legs[leg] ?? null, facts.found);
     const verdict = doubtSnapshot(judged, this.#files.table, leg, place.path);

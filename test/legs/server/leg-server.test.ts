@@ -1,4 +1,5 @@
 /** A served leg: its data, its label, and its life, which tells whether writes may be lost. */
+
 import { existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -6,8 +7,11 @@ import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Backend } from '../../../src/io/backend.ts';
 import type { DataPath } from '../../../src/legs/data-path.ts';
 import type { LegReport } from '../../../src/legs/remote/ask-server.ts';
+import { LegConnections } from '../../../src/legs/remote/leg-connections.ts';
+import { remoteDevice } from '../../../src/legs/remote/remote-leg.ts';
 import { LegServer } from '../../../src/legs/server/leg-server.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
+import { socketStream } from '../../../src/nbd/client/socket-stream.ts';
 import { encodeLabel } from '../../../src/schema/leg-label.ts';
 import { openPath } from '../../nbd/server/data-paths.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
@@ -230,4 +234,19 @@ test('a server stops only after the write of a connection that has broken', asyn
   await held[1]?.().then(() => order.push('written'));
   await closed;
   expect(order).toEqual(['written', 'stopped']);
+});
+
+test('a mirror refuses another file that has come before its first connection', async () => {
+  const close = await serve();
+  const admission = { sizeBytes: SIZE, owner: 'm', medium: (await report()).found.identity };
+  await close();
+  file = path.join(directory, 'c.img');
+  writeFileSync(file, Buffer.alloc(SIZE));
+  await serve();
+  const device = remoteDevice(`nbd+unix:///b?socket=${address().path}`, admission);
+  const io = { openStream: socketStream, wakeWithin: () => {} };
+  const connections = new LegConnections(device, 1, io, { cacheLost: () => {} });
+  onTestFinished(() => connections.close());
+  await expect.poll(() => connections.isAttached || connections.refusal, WAIT_LIMIT).toBeTruthy();
+  expect(connections.refusal).toBe('changed');
 });

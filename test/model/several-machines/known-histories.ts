@@ -27,5 +27,6 @@ export const KNOWN_HISTORIES = {
   'etcd comes before an offline leg in the advice': `${ETCD}; leg fail m a; deactivate m; cut etcd; mend`,
   'a mirror whose disks have all died can be deactivated':
     'machines etcd --region-size 16k; first-step; die a; load 3; die b; deactivate m',
+  'a leg whose server shut down during the activation keeps its data': `${REMOTE}; unreadable a 28k+512; die b cold; read 0+48k; stop b; power-cut host1; mend`,
   'a mirror survives a failover between its conversions': `${REMOTE}; write 0+4k; convert; power-cut host1; settle; write 4k+4k; boot host1; convert; read 0+48k`,
 } as const;
