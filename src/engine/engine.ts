@@ -134,7 +134,7 @@ export class Engine {
       writer,
       (leg) => !salvage.isIdle || recovery.isCopyingFrom(leg),
     );
-    this.#reads = new ReadPath(state, balancer, repair, writer, this.#operations);
+    this.#reads = new ReadPath(state, balancer, { repair, recovery }, writer, this.#operations);
     this.#blockStatus = new BlockStatus(state, remoteLegs);
     this.#start(options);
   }

@@ -33,6 +33,7 @@ import { byteCount, byteOffset, type LegIndex, type RegionIndex } from '../../co
 import type { IoOutcome, RequestId } from '../input.ts';
 import { has, intersection, type LegMask, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
+import type { RecoveryPath } from '../recovery/recovery-path.ts';
 import type { RepairQueue } from '../repair/repair-queue.ts';
 import type { StateWriter } from '../state-writer.ts';
 import type { LegWrite } from '../write/write-request.ts';
@@ -89,6 +90,7 @@ export class ReadPath {
   readonly #state: MirrorState;
   readonly #balancer: ReadBalancer;
   readonly #repair: RepairQueue;
+  readonly #recovery: RecoveryPath;
   readonly #stateWriter: StateWriter;
   readonly #operations: SlotTable<LegRead | LegWrite>;
   /** The reads that are repeated when a write has ended. */
@@ -97,13 +99,14 @@ export class ReadPath {
   constructor(
     state: MirrorState,
     balancer: ReadBalancer,
-    repair: RepairQueue,
+    { repair, recovery }: { readonly repair: RepairQueue; readonly recovery: RecoveryPath },
     stateWriter: StateWriter,
     operations: SlotTable<LegRead | LegWrite>,
   ) {
     this.#state = state;
     this.#balancer = balancer;
     this.#repair = repair;
+    this.#recovery = recovery;
     this.#stateWriter = stateWriter;
     this.#operations = operations;
   }
@@ -378,6 +381,7 @@ export class ReadPath {
 
   #readLeg(range: ReadRange, wanted: LegMask, isAtRest: boolean): void {
     const { legs, trust } = this.#state;
+    if (trust.takeovers > 0 && this.#recovery.delaysRead(range, () => this.#read(range))) return;
     const alive = legs.withoutErrors(wanted);
     // An error elsewhere must not change which version clients get.
     const mayDiffer =

@@ -22,7 +22,7 @@
  * How many regions are copied at the same time, and how fast, depends on clients (recovery-speed.ts).
  */
 
-import { type ByteRange, joinRanges, unitsOf } from '../../core/byte-ranges.ts';
+import { type ByteRange, joinRanges, overlaps, unitsOf } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
 import { UNKNOWN_SUM } from '../../core/sums.ts';
 import { byteCount, byteOffset, type LegIndex, type RegionIndex } from '../../core/units.ts';
@@ -60,6 +60,8 @@ interface RegionCopy {
   differing: readonly ByteRange[] | null;
   /** The effect in flight, and the pieces after it. */
   pass: { source: LegIndex; piece: ByteRange; readonly rest: Iterator<ByteRange> } | null;
+  /** The reads that continue when it has ended; see `delaysRead`. */
+  readonly waitingReads: (() => void)[];
 }
 
 /** The parts of the engine that work on the legs of a claimed region. */
@@ -177,6 +179,21 @@ export class RecoveryPath {
 
   isCopyingFrom(leg: LegIndex): boolean {
     return [...this.#copies.values()].some(({ pass }) => pass?.source === leg);
+  }
+
+  /**
+   * A target can take over while its copy is in flight. That copy may still bring it a write that a
+   * crash has interrupted, so a client would first read the old data, and then the new. Returns true
+   * if `resume` is called when such a copy of `range` has ended.
+   */
+  delaysRead(range: ByteRange, resume: () => void): boolean {
+    for (const copy of this.#copies.values()) {
+      const changesPrimary = this.#isOutdated(copy) && has(copy.lacking, this.#state.legs.primary);
+      if (!changesPrimary || !overlaps([this.#state.rangeOf(copy.region)], range)) continue;
+      copy.waitingReads.push(resume);
+      return true;
+    }
+    return false;
   }
 
   /** Ticks until a region whose copy failed is tried again; null if none failed. */
@@ -366,6 +383,7 @@ export class RecoveryPath {
     legs.trials.recordFailure(without(targets, recovered), now);
     if (isValid) legs.trials.end(intersection(copy.tried, recovered));
     this.#complete(region, targets, isValid ? recovered : NO_LEGS);
+    for (const resume of copy.waitingReads) resume();
   }
 
   /** Keeps other nodes from copying the region while the failed copy may still take effect. */
@@ -431,6 +449,7 @@ export class RecoveryPath {
       isVerified: false,
       differing: null,
       pass: null,
+      waitingReads: [],
     };
     this.#copies.set(region, copy);
     const mayLoseWrites = regionHash.writtenAt(region) !== null || trust.hasOldCache(region);
