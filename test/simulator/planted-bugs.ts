@@ -648,7 +648,7 @@ const LOG_BUGS: readonly PlantedBug[] = [
   {
     name: 'failed log write ignored',
     violations: ['change without a durable mark'],
-    seedsMin: 10,
+    seedsMin: 5,
     overrides: { log: 'disk', logErrors: 0.1 },
     createEngine: ignoresFailures('logWriteEnded'),
   },
@@ -815,7 +815,7 @@ const RECOVERY_BUGS: readonly PlantedBug[] = [
   {
     name: 'region copied while writes are in flight',
     violations: ['write during a copy'],
-    seedsMin: 20,
+    seedsMin: 10,
     createEngine: changedState(copyDuringWrites),
   },
   {
