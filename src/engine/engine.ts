@@ -135,7 +135,7 @@ export class Engine {
       (leg) => !salvage.isIdle || recovery.isCopyingFrom(leg),
     );
     this.#reads = new ReadPath(state, balancer, { repair, recovery }, writer, this.#operations);
-    this.#blockStatus = new BlockStatus(state, remoteLegs);
+    this.#blockStatus = new BlockStatus(state, recovery, remoteLegs);
     this.#start(options);
   }
 

@@ -9,6 +9,7 @@ import type { LegIndex } from '../../core/units.ts';
 import type { HoleRuns, OperationId, StatusInput } from '../input.ts';
 import { has, type LegMask, NO_LEGS, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
+import type { RecoveryPath } from '../recovery/recovery-path.ts';
 
 interface LegQuery {
   readonly asked: StatusInput;
@@ -19,6 +20,7 @@ interface LegQuery {
 
 export class BlockStatus {
   readonly #state: MirrorState;
+  readonly #recovery: RecoveryPath;
   /**
    * They are not asked, because another server may call lost data a hole. A shared log has only our own
    * servers, which report no holes to a node that may not read. Others must not be writing, though.
@@ -26,8 +28,9 @@ export class BlockStatus {
   readonly #remoteLegs: LegMask;
   readonly #queries = new SlotTable<LegQuery>();
 
-  constructor(state: MirrorState, remoteLegs = NO_LEGS) {
+  constructor(state: MirrorState, recovery: RecoveryPath, remoteLegs = NO_LEGS) {
     this.#state = state;
+    this.#recovery = recovery;
     const { hasOtherWriters, isUsedByOthers } = state.log.traits;
     this.#remoteLegs = hasOtherWriters && !isUsedByOthers ? NO_LEGS : remoteLegs;
   }
@@ -58,6 +61,7 @@ export class BlockStatus {
       !has(without(syncMap.onlineLegs, this.#remoteLegs), legs.primary) ||
       overlaps(badBytes.lost, range) ||
       this.#state.regionsAwaitingVote(range).length > 0 ||
+      this.#recovery.mayChangePrimary(range) ||
       damage.doubtedIn(range) !== NO_LEGS ||
       has(damage.unreadableIn(range), legs.primary)
     );

@@ -187,13 +187,24 @@ export class RecoveryPath {
    * if `resume` is called when such a copy of `range` has ended.
    */
   delaysRead(range: ByteRange, resume: () => void): boolean {
-    for (const copy of this.#copies.values()) {
-      const changesPrimary = this.#isOutdated(copy) && has(copy.lacking, this.#state.legs.primary);
-      if (!changesPrimary || !overlaps([this.#state.rangeOf(copy.region)], range)) continue;
-      copy.waitingReads.push(resume);
-      return true;
-    }
-    return false;
+    const copy = this.#findCopyToPrimary(range);
+    copy?.waitingReads.push(resume);
+    return copy !== undefined;
+  }
+
+  /** True while `delaysRead` would be. */
+  mayChangePrimary(range: ByteRange): boolean {
+    return this.#findCopyToPrimary(range) !== undefined;
+  }
+
+  #findCopyToPrimary(range: ByteRange): RegionCopy | undefined {
+    const state = this.#state;
+    return [...this.#copies.values()].find(
+      (copy) =>
+        this.#isOutdated(copy) &&
+        has(copy.lacking, state.legs.primary) &&
+        overlaps([state.rangeOf(copy.region)], range),
+    );
   }
 
   /** Ticks until a region whose copy failed is tried again; null if none failed. */
