@@ -39,6 +39,10 @@ export interface FoundLeg {
   readonly wasChanged?: boolean | undefined;
 }
 
+/** By what the server of a remote leg has noticed. */
+export const isWrittenByOthers = ({ wasChanged, otherUse }: FoundLeg): boolean =>
+  wasChanged === true || otherUse !== undefined;
+
 /** A file or device of which nothing is known. */
 export const UNRECOGNIZABLE: FoundLeg = {
   label: null,

@@ -29,6 +29,8 @@ export interface DeviceIdentity {
   readonly owner?: string | null;
   /** Of an open remote leg: the `LegRecord.identity` that its server has reported. */
   readonly medium?: string | null;
+  /** Of an open remote leg: its server has reported that others have written it. */
+  readonly wasWritten?: boolean;
   /** Of a leg in a shared log: the identifier that its server must report. */
   readonly data?: string;
 }

@@ -20,6 +20,7 @@ import {
   SERVER_SILENCE_SHOWN_MS,
   TCP_SILENCE_MS_MAX,
 } from '../../core/time-limits.ts';
+import { compareMedia, isWrittenByOthers } from '../../engine/identity/judge-leg.ts';
 import type { Done } from '../../io/backend.ts';
 import type { LegTraits } from '../../io/copy/copy-access.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
@@ -305,11 +306,14 @@ export class LegConnections {
     }
   }
 
-  /** Before the first attachment, only the medium is known that the activation has examined. */
+  /** Before the first attachment, the leg must be as the activation has found it. */
   #isExpected({ data, found }: LegContent): boolean {
     if (this.#data !== null) return data === this.#data;
-    const { medium = null } = this.#device.identity;
-    return medium === null || found?.identity === medium;
+    const { medium = null, wasWritten = false } = this.#device.identity;
+    if (medium === null || found === undefined) return true;
+    const match = compareMedia(medium, found.identity);
+    const isSame = match === 'same' || match === 'probablySame';
+    return isSame && (wasWritten || !isWrittenByOthers(found));
   }
 
   #noteFailure(error: Error): void {

@@ -9,7 +9,11 @@ import os from 'node:os';
 import path from 'node:path';
 import { expected } from '../../core/errors.ts';
 import { byteCount, SECTOR_BYTES } from '../../core/units.ts';
-import { type FoundLeg, UNRECOGNIZABLE } from '../../engine/identity/judge-leg.ts';
+import {
+  type FoundLeg,
+  isWrittenByOthers,
+  UNRECOGNIZABLE,
+} from '../../engine/identity/judge-leg.ts';
 import { type DeviceContent, readContent } from '../../io/identity/device-content.ts';
 import { type DeviceIdentity, readBootId } from '../../io/identity/device-identity.ts';
 import { whyTooLarge } from '../../io/open/file-size-limit.ts';
@@ -149,7 +153,8 @@ const OWNER = `${os.hostname()}.${process.pid}.${randomBytes(4).toString('hex')}
 const AWAIT_RELEASE = { everyMs: 100, pausesMsMax: 1_000 };
 
 /** What the engine worker needs to connect a leg; see `DeviceIdentity`. */
-export interface Admission extends Pick<DeviceIdentity, 'owner' | 'data' | 'medium'> {
+export interface Admission
+  extends Pick<DeviceIdentity, 'owner' | 'data' | 'medium' | 'wasWritten'> {
   readonly sizeBytes: number;
   /** Absent: the server does not report it. */
   readonly sectorBytes?: number | undefined;
@@ -178,6 +183,7 @@ export async function askForAdmission(request: DeviceRequest): Promise<Admission
     servedDisk: report?.disk ?? undefined,
     owner: report === null ? null : OWNER,
     medium: report?.found.identity ?? null,
+    wasWritten: report !== null && isWrittenByOthers(report.found),
   };
 }
 

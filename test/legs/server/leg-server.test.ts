@@ -1,6 +1,14 @@
 /** A served leg: its data, its label, and its life, which tells whether writes may be lost. */
 
-import { existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
@@ -8,7 +16,7 @@ import type { Backend } from '../../../src/io/backend.ts';
 import type { DataPath } from '../../../src/legs/data-path.ts';
 import type { LegReport } from '../../../src/legs/remote/ask-server.ts';
 import { LegConnections } from '../../../src/legs/remote/leg-connections.ts';
-import { remoteDevice } from '../../../src/legs/remote/remote-leg.ts';
+import { askForAdmission, remoteDevice } from '../../../src/legs/remote/remote-leg.ts';
 import { LegServer } from '../../../src/legs/server/leg-server.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import { socketStream } from '../../../src/nbd/client/socket-stream.ts';
@@ -236,17 +244,32 @@ test('a server stops only after the write of a connection that has broken', asyn
   expect(order).toEqual(['written', 'stopped']);
 });
 
-test('a mirror refuses another file that has come before its first connection', async () => {
-  const close = await serve();
-  const admission = { sizeBytes: SIZE, owner: 'm', medium: (await report()).found.identity };
-  await close();
-  file = path.join(directory, 'c.img');
-  writeFileSync(file, Buffer.alloc(SIZE));
-  await serve();
-  const device = remoteDevice(`nbd+unix:///b?socket=${address().path}`, admission);
-  const io = { openStream: socketStream, wakeWithin: () => {} };
-  const connections = new LegConnections(device, 1, io, { cacheLost: () => {} });
-  onTestFinished(() => connections.close());
-  await expect.poll(() => connections.isAttached || connections.refusal, WAIT_LIMIT).toBeTruthy();
-  expect(connections.refusal).toBe('changed');
-});
+test.each([
+  ['the same file', null, () => {}],
+  ['a changed file', 'changed', () => utimesSync(file, 1, 1)],
+  [
+    'another file',
+    'changed',
+    () => {
+      file = path.join(directory, 'c.img');
+      writeFileSync(file, Buffer.alloc(SIZE));
+    },
+  ],
+])(
+  'a server that has %s at the first connection of a mirror: refusal %s',
+  async (_, refusal, change) => {
+    const uri = `nbd+unix:///b?socket=${address().path}`;
+    const close = await serve();
+    const admission = await askForAdmission({ path: uri, offsetBytes: 0, lengthBytes: SIZE });
+    await close();
+    change();
+    await serve();
+    const io = { openStream: socketStream, wakeWithin: () => {} };
+    const connections = new LegConnections(remoteDevice(uri, admission), 1, io, {
+      cacheLost: () => {},
+    });
+    onTestFinished(() => connections.close());
+    await expect.poll(() => connections.isAttached || connections.refusal, WAIT_LIMIT).toBeTruthy();
+    expect(connections.refusal).toBe(refusal);
+  },
+);
