@@ -104,12 +104,12 @@ export const TRUST_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'unconfirmed leg gets a copy of writes that the source can still lose',
-    violations: ['wrong source of a copy', 'wrong source of a read'],
-    seedsMin: 1,
-    overrides: FLUSHES_FAIL,
+    violations: ['acknowledged write lost'],
+    seedsMin: 0,
+    run: SOURCE_LOSES_WRITE,
     createEngine: changed(({ trust, regionHash }) => {
       regionHash.writtenAt = () => null;
-      Object.defineProperty(trust, 'oldCaches', { get: () => NO_LEGS });
+      trust.hasOldCache = () => false;
     }),
   },
   {
