@@ -160,11 +160,11 @@ testUnless(noMachine)('udev does not hide a disk that has the serial number of a
 });
 
 testUnless(noMachine)(
-  'a disk that md or dm uses is refused with the path of its user',
+  'a disk that md or dm uses is reported with the path of its user',
   async () => {
     examined ??= examineDisks();
     const said = await examined;
-    expect(said).toMatch(/vdf is used by \/dev\/md7 .*mdadm --stop \/dev\/md7/s);
+    expect(said).toMatch(/vdf@1048576 is used by \/dev\/md7 .*mdadm --stop \/dev\/md7/s);
     expect(said).toContain('vdg is used by /dev/mapper/secret');
   },
 );
