@@ -6,13 +6,12 @@ import type { CreateEngine } from '../../simulator/simulated-mirror.ts';
 import { REAL_ENGINE } from '../../simulator/simulation.ts';
 import { NOTHING_LOST, type SimulationEvent } from '../../simulator/simulation-event.ts';
 import { Engine } from '../../src/engine/engine.ts';
-import { NO_LEGS, without } from '../../src/engine/leg-mask.ts';
+import { without } from '../../src/engine/leg-mask.ts';
 import { SettlePath } from '../../src/engine/repair/settle-path.ts';
 import type { PlantedBug } from './planted-bugs.ts';
 
 const CRASHES: Partial<Scenario> = { ...NO_FAULTS, crashes: 0.05, requestsMax: 12 };
 const LEGS_HANG: Partial<Scenario> = { ...CRASHES, hangs: 0.05 };
-const FLUSHES_FAIL: Partial<Scenario> = { ...CRASHES, flushErrors: 0.3 };
 /** A region must still wait for recovery when its leg is needed. */
 const SLOW_RECOVERY = { sectorCount: 32, recoveriesMax: 1, crashes: 0.02, requestsMax: 3 };
 
