@@ -199,12 +199,11 @@ export class RecoveryPath {
 
   #findCopyToPrimary(range: ByteRange): RegionCopy | undefined {
     const state = this.#state;
-    return [...this.#copies.values()].find(
-      (copy) =>
-        this.#isOutdated(copy) &&
-        has(copy.lacking, state.legs.primary) &&
-        overlaps([state.rangeOf(copy.region)], range),
-    );
+    for (const copy of this.#copies.values()) {
+      const changesPrimary = this.#isOutdated(copy) && has(copy.lacking, state.legs.primary);
+      if (changesPrimary && overlaps([state.rangeOf(copy.region)], range)) return copy;
+    }
+    return undefined;
   }
 
   /** Ticks until a region whose copy failed is tried again; null if none failed. */
