@@ -37,6 +37,7 @@ function recipe(heading: string) {
       '/run/mirrorctl/m0.bak': m.socket,
       ...Object.fromEntries(['srv', 'mnt', 'etc'].map((name) => [`/${name}`, m.at(name)])),
       ' m0 ': ' m ',
+      ' m0;': ' m;',
       '--at yesterday': '--at today --yes',
       '20270126T020000Z': fs.existsSync(m.directory) ? m.names[0] : '',
       ...words,
