@@ -40,6 +40,8 @@ export interface DashboardSettings {
   readonly traits: TerminalTraits;
   readonly theme: Theme;
   readonly readOnly: boolean;
+  /** It shows a demonstration, which runs by itself. */
+  readonly isDemo?: boolean | undefined;
   /** Null: no mirror can be changed, and no other one be shown. */
   readonly directory: StateDirectory | null;
   /** Without a mirror: the command whose form is opened instead of the menu. */

@@ -57,6 +57,7 @@ if (!IS_SAMPLE) {
   testUnless(noEtcd)('demo --cluster on a terminal shows the marks of both machines', async () => {
     const screen = new PtyScreen(MIRRORCTL, ['demo', '--cluster'], { env: { NO_COLOR: '1' } });
     await screen.until(/1 host1 +serves/, /2 host2 \(here\) +serves/, /111.*\n[\s\S]*222/, /XXX/);
+    expect(await screen.text()).not.toContain('READ-ONLY');
     expect((await screen.exited).exitCode).toBe(0);
     expect(await screen.text()).toMatch(EQUAL);
   });

@@ -55,7 +55,13 @@ export class DemoScreen {
       options.onOpen?.(dashboard);
       opened.resolve();
     };
-    const own = { ...options, readOnly: true, closeSignal: this.#close.signal, onOpen };
+    const own = {
+      ...options,
+      readOnly: true,
+      isDemo: true,
+      closeSignal: this.#close.signal,
+      onOpen,
+    };
     this.#waiting = [];
     this.#closed = openDashboard(this.#terminal, flags, source, own).finally(() => {
       for (const print of this.#waiting ?? []) print();

@@ -35,6 +35,7 @@ export interface DashboardOptions {
   readonly themeName?: string | null;
   readonly ascii?: boolean;
   readonly readOnly?: boolean;
+  readonly isDemo?: boolean;
   readonly slow?: boolean;
   readonly mouse?: boolean;
   /** Prints lines for a screen reader; the default follows from the environment. */
@@ -69,6 +70,7 @@ export async function openDashboard(
     traits,
     ...chooseTheme(environment.env, traits, options.themeName ?? null),
     readOnly: options.readOnly ?? false,
+    isDemo: options.isDemo,
     directory,
     firstCommand,
     showMirrors: options.showMirrors ?? false,

@@ -112,13 +112,9 @@ function Progress({ dashboard, status, snapshot, width }: ProgressProps) {
   // A bar would reassure beside a problem that recovery does not solve.
   if ((share === 1 && status.health !== 'ok') || waitsForLeg(status))
     return <Text>{`  ${formatClientLatency(snapshot)}`}</Text>;
-  const speed =
-    status.activity === 'recovering'
-      ? [
-          formatRate(status.recovery.bytesPerSecond),
-          `${formatEta(status.recovery.etaSeconds)} left`,
-        ]
-      : [];
+  const { bytesPerSecond, etaSeconds } = status.recovery;
+  const timeLeft = etaSeconds === null ? [] : [`${formatEta(etaSeconds)} left`];
+  const speed = status.activity === 'recovering' ? [formatRate(bytesPerSecond), ...timeLeft] : [];
   const done = formatPercent(share) + (share === 1 ? ' in sync' : '');
   const [text = ''] = [speed, speed.slice(1), []]
     .map((shown) => ['', done, ...shown, formatClientLatency(snapshot)])
@@ -142,9 +138,9 @@ function formatClientLatency({ latest }: Snapshot): string {
 }
 
 /** Reasons why the screen does not show everything, or does not accept all keys. */
-function formatMode({ watch, map, settings, eventFilter, caption }: Dashboard): string {
+function formatMode({ watch, map, settings, eventFilter }: Dashboard): string {
   // In a demonstration, a newcomer would take it for a state of the mirror.
-  const showsReadOnly = settings.readOnly && watch.source.kind === 'live' && caption === null;
+  const showsReadOnly = settings.readOnly && watch.source.kind === 'live' && !settings.isDemo;
   const modes = [
     watch.snapshot.connection === 'failed' ? 'NO ANSWER' : null,
     watch.source.kind === 'live' ? null : watch.source.kind.toUpperCase(),

@@ -33,6 +33,15 @@ test('the header shows speed and time left during recovery', () => {
   );
 });
 
+test('the header omits the time left while there is no estimate', () => {
+  const recovery = { ...RECOVERING.recovery, etaSeconds: null };
+  expect(headerOf({ status: { ...RECOVERING, recovery } })).toMatch(/ 1 MiB\/s {2}latency –$/);
+});
+
+test('a demonstration does not say READ-ONLY, although it has no keys that change the mirror', () => {
+  expect(headerOf({}, { readOnly: true, isDemo: true })).toMatch(/ latency –$/);
+});
+
 test('a narrow header omits the speed, but not the latency or why keys are missing', () => {
   const dashboard = dashboardIn(
     { status: { ...RECOVERING, name: 'a-long-name' } },
