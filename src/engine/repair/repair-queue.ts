@@ -184,6 +184,7 @@ export class RepairQueue {
       );
       if (everywhere.length > 0) this.verifyBlocks(region, state.blocksOf(everywhere));
     }
+    this.replaceUnreadable(state.badBytes.retried);
     // A leg that has failed but stayed in sync has no recovery whose end would clear its letter.
     if (this.#unread.size === 0 && state.members.isInSyncDue) state.members.reportIfInSync();
   }
