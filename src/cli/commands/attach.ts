@@ -8,6 +8,7 @@ import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { findMountOf } from '../../daemon/attach/attached-use.ts';
 import { keepAttached } from '../../daemon/attach/attacher.ts';
+import { endDeviceAtShutdown } from '../../daemon/attach/end-at-shutdown.ts';
 import { type DaemonParent, findParent } from '../../daemon/process/background-process.ts';
 import { restartAsIoFlusher } from '../../io/syscalls/io-flusher.ts';
 import {
@@ -241,6 +242,7 @@ async function follow(
   parent?.reportServing({ exports: [], notes: [] });
   announceStandby(environment);
   announceForeground(environment, flags, name);
+  endDeviceAtShutdown(name);
   try {
     await followMirror(mirror, (text) => printNotes(environment, [text], name));
     return EXIT.ok;
@@ -254,6 +256,7 @@ async function runAttacher(
   name: string,
   parent: DaemonParent,
 ): Promise<ExitCode> {
+  endDeviceAtShutdown(name);
   try {
     await keepAttached(paths, name, parent);
     return EXIT.ok;
