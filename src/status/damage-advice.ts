@@ -9,7 +9,7 @@ import { commonBytes, endOf, joinRanges, NO_BYTES, withoutBytes } from '../core/
 import type { LastCopies, LegCopy } from '../engine/changes/last-copy.ts';
 import { mayHave, namedBytes, wholeOf, withoutSureCopy } from '../engine/changes/last-copy.ts';
 import type { CheckReport } from '../schema/check-report.ts';
-import { doubtedBytes, NO_DAMAGE } from '../schema/damage-record.ts';
+import { doubtedBytes, NO_DAMAGE, stopsHealing } from '../schema/damage-record.ts';
 import { formatPlace, type MirrorDefinition } from '../schema/definition.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { actionToBringBack, formatByteRanges } from './bytes-problem.ts';
@@ -83,7 +83,7 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
     ({ damage }) => damage.unreadable.length > 0 && formatByteRanges(damage.unreadable),
   );
   const status =
-    (mirror.isHealingStopped && healingStoppedAttention(mirror.name).status) ||
+    (canRepairResumeHealing(mirror) && healingStoppedAttention(mirror.name).status) ||
     (wrong && `wrong data that is not repaired: ${wrong}`) ||
     (unreadable && `bad sectors that are not rewritten: within ${unreadable}`);
   if (status === '') return null;
@@ -92,6 +92,12 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
   const ways = findWays(mirror, online, lastRepair);
   if (lastRepair !== null && afterRepair !== undefined) ways.push(afterRepair);
   return { status, action: ways };
+}
+
+/** No repair reaches an offline leg, so it does not help if only such legs have stopped the healing. */
+function canRepairResumeHealing({ isHealingStopped, legs }: DamagedMirror): boolean {
+  const causes = legs.filter(({ damage }) => stopsHealing(damage));
+  return isHealingStopped && (causes.length === 0 || causes.some(({ isOnline }) => isOnline));
 }
 
 type LegWord = number | string;
