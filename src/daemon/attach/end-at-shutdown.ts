@@ -3,7 +3,7 @@
  *
  * In that phase systemd syncs, ends all processes, and then flushes each device of LUKS or LVM that is
  * still open. On a mirror, that flush would wait a day for a daemon that will not return.
- * The service ends its attacher earlier, so mirrorctl-disks@.service disconnects its device.
+ * The service ends its attacher earlier, so packaging/systemd/detach-at-shutdown does it there.
  */
 import { readSysfs } from '../../io/identity/device-identity.ts';
 import { kernelName } from './attacher.ts';
