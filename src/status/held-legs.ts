@@ -38,13 +38,22 @@ export function adviseOnHeldLeg(seen: Observation): ProblemText | null {
   const isDead = seen.legs[leg]?.fault === 'failed';
   if (!held.isOnline) return { status, action: bringBackOrGiveUp(name, word, isDead), leg };
   const problem = seen.source === 'daemon' ? seen.legProblems[leg] : null;
-  if (held.damage.disputed || !problem) return { status, action: chooseVersion(seen, leg), leg };
+  // The ways to choose a version deactivate the mirror, and then open the leg by its path.
+  const canChoose = !problem || (held.damage.disputed && problem.state !== 'missing');
+  if (canChoose) return { status, action: chooseVersion(seen, leg), leg };
   return {
     status: `leg ${held.path} ${problem.cause}; ${status}`,
-    action: [...problem.action, actionToGiveUp(name, word)],
+    action: [...(actionIfDeleted(seen, leg) ?? problem.action), actionToGiveUp(name, word)],
     headline: problem.headline,
     leg,
   };
+}
+
+/** The file exists only as long as the daemon has it open. Null: it was not deleted. */
+function actionIfDeleted(seen: Observation, leg: number): Step[] | null {
+  if (seen.source !== 'daemon' || !seen.targets[leg]?.isDeleted) return null;
+  const where = `/proc/${seen.pid}/fd`;
+  return [step(`to keep its version, leave the mirror active and copy the file from ${where}`)];
 }
 
 function chooseVersion(seen: Observation, leg: number): Step[] {

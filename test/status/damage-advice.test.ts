@@ -100,6 +100,26 @@ test.each([
   expect(formatAdvice(found.action)).toMatch(advice);
 });
 
+test.each([
+  ['renamed', false, /^put it back; .* leg remove m 3.img$/],
+  ['deleted', true, /^to keep its version, .* \/proc\/7\/fd.* leg remove m 3.img$/],
+])('no deactivation is advised for a held leg whose file was %s', (_, isDeleted, advice) => {
+  const problem = { state: 'missing', cause: 'is gone', action: [step('put it back')] };
+  const found = adviseOnHeldLeg({
+    source: 'daemon',
+    pid: 7,
+    damage: mirrorWith([{}, {}, {}, { disputed: blocksIn(1) }]),
+    definition: REPLACING,
+    engine: { inSync: [0, 2] },
+    legProblems: [null, null, null, problem],
+    targets: [{}, {}, {}, { isDeleted }],
+    legs: [],
+  });
+  expect(found.status).toMatch(/^leg 3.img is gone; 3.img has missed writes/);
+  expect(formatAdvice(found.action)).toMatch(advice);
+  expect(formatAdvice(found.action)).not.toContain('deactivate');
+});
+
 test('a leg that is away beside a mismatch is named by its path while it is replaced', () => {
   const seen = { source: 'daemon', damage: mirrorWith([{}, null, {}, {}]), definition: REPLACING };
   const { action } = whileLegIsAway({ status: '', action: [] }, { ...seen, legs: [] });
