@@ -1,6 +1,6 @@
 /**
  * Tries every order of events of the small models and crashes the mirror at every point: `npm run
- * orders`. Takes some minutes; `--all` includes the largest model.
+ * orders`. Takes half an hour with MIRRORCTL_FULL=1; `--all` includes the largest model.
  *
  * Prints the numbers of orders, crashes and distinct crash images. Exits with 1 after a violation,
  * or if an order was not tried.

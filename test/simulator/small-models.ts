@@ -66,7 +66,7 @@ export const SMALL_MODELS: readonly (readonly [string, SmallModel])[] = [
 
 export const LARGEST_MODEL = 'two writes, one flush, one error';
 
-/** Each takes minutes; only `npm run orders` runs them. */
+/** The first has 1.7 million orders. Only `npm run orders` runs them. */
 export const LARGER_MODELS: readonly (readonly [string, SmallModel])[] = [
   [
     'two writes to two regions, one error, one sweep',
