@@ -397,7 +397,7 @@ export class Engine {
         break;
       case 'resumeRecovery':
         if (this.#stopPhase !== 'none' || this.state.isReadOnly) break;
-        // This can end the trial of a leg that could not be asked for the unreadable bytes.
+        // Resuming may end the trial of a failing leg, whose read errors would then pass for bad sectors.
         if (this.state.legs.trials.legs !== NO_LEGS) this.state.badBytes.retry();
         this.recovery.resume();
         this.repair.resume();
