@@ -6,6 +6,7 @@ import { createSecureServer, createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { Client, credentials } from '@grpc/grpc-js';
+import { execa } from 'execa';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { EtcdAccess } from '../../src/cluster/etcd/etcd-access.ts';
 import { EtcdClient } from '../../src/cluster/etcd/etcd-client.ts';
@@ -13,6 +14,7 @@ import { EtcdLease, findLeaseMsMax } from '../../src/cluster/etcd/etcd-lease.ts'
 import { ownCertificateExpiresMs } from '../../src/cluster/etcd/etcd-members.ts';
 import { methodOf } from '../../src/cluster/etcd/etcd-messages.ts';
 import { missing, testUnless } from '../io/scratch-devices.ts';
+import { LOADER } from '../loader/options.ts';
 import { Authority, noOpenssl } from '../nbd/certificates.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
@@ -66,6 +68,15 @@ testUnless(noEtcd ?? missing('etcdctl'))('a real learner refuses with the same w
     });
   await expect.poll(refusal, WAIT_LIMIT).toBe(LEARNER_REFUSAL);
   expect(await call([learner, ...cluster.members])).toMatchObject({ kvs: [] });
+});
+
+testUnless(noEtcd)('a watch can be ended as soon as a call is answered', async () => {
+  const program = path.join(import.meta.dirname, 'cancel-at-answer.ts');
+  const words = [process.execPath, ...LOADER, program, ...(learning as EtcdCluster).members];
+  // A process that hangs there takes hundreds of megabytes a second.
+  const limited = ['--core=0', '--data=1500000000', ...words];
+  const { stdout } = await execa('prlimit', limited, { timeout: WAIT_LIMIT.timeout });
+  expect(stdout).toBe('done');
 });
 
 test.each(['http_proxy', 'https_proxy'])('%s does not divert a local connection', async (name) => {

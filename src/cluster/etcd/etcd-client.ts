@@ -194,11 +194,11 @@ export class EtcdClient {
   }
 
   /** Opens the stream of an `EtcdWatch`. It is cancelled when the client leaves its member. */
-  openWatch(request: object): ReturnType<MemberConnection['openWatch']> {
+  openWatch(request: object, group: CallGroup): ReturnType<MemberConnection['openWatch']> {
     const { current, listeners } = this.#choice;
-    const stream = current.openWatch(request);
+    const stream = current.openWatch(request, group);
     const follow = (): void => {
-      if (this.#choice.current !== current) stream.cancel();
+      if (this.#choice.current !== current) group.cancel();
     };
     listeners.add(follow);
     stream.on('status', () => listeners.delete(follow));
@@ -334,7 +334,8 @@ export class EtcdWatch {
   readonly #handlers: WatchHandlers;
   #revision: number;
   readonly #closed = new AbortController();
-  #cancel: (() => void) | null = null;
+  /** Has the present stream. */
+  #group = new CallGroup();
 
   /** Begins after `revision`. */
   constructor(client: EtcdClient, prefix: string, revision: number, handlers: WatchHandlers) {
@@ -347,7 +348,7 @@ export class EtcdWatch {
 
   close(): void {
     this.#closed.abort();
-    this.#cancel?.();
+    this.#group.cancel();
   }
 
   async #run(): Promise<void> {
@@ -355,7 +356,7 @@ export class EtcdWatch {
     while (!signal.aborted) {
       // The transactions of the caller report what is wrong.
       await this.#followMember().catch(() => {});
-      this.#cancel?.();
+      this.#group.cancel();
       await sleep(WATCH_RETRY_MS, { signal });
     }
   }
@@ -370,9 +371,9 @@ export class EtcdWatch {
     await this.#client.call('Range', { key: range.key }, { timeoutMs: Infinity, signal });
     if (signal.aborted) return;
     const createRequest = { ...range, startRevision: this.#revision + 1 };
-    const stream = this.#client.openWatch({ createRequest });
+    this.#group = new CallGroup();
+    const stream = this.#client.openWatch({ createRequest }, this.#group);
     const ended = new AbortController();
-    this.#cancel = () => stream.cancel();
     stream.on('data', (answer: Answers['Watch']) => this.#handle(answer));
     stream.on('error', () => ended.abort()).on('end', () => ended.abort());
     for (;;) {
@@ -385,7 +386,7 @@ export class EtcdWatch {
   #handle({ canceled, compactRevision, events }: Answers['Watch']): void {
     if (this.#closed.signal.aborted) return;
     if (canceled) {
-      this.#cancel?.();
+      this.#group.cancel();
       if (compactRevision === 0) return;
       this.#closed.abort();
       this.#handlers.compacted();

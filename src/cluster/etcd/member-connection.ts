@@ -39,6 +39,8 @@ const CHANNEL_OPTIONS: ClientOptions = {
 /** The connections of one client share their tokens, because each costs etcd a hash and a write. */
 const tokensByAccess = new WeakMap<EtcdAccess, Map<string, string>>();
 
+type WatchStream = ClientDuplexStream<object, Answers['Watch']>;
+
 type TlsFiles = NonNullable<EtcdAccess['tls']>;
 /** For the moment in which the files are being replaced, and do not fit together. */
 const lastContexts = new WeakMap<TlsFiles, SecureContext>();
@@ -50,8 +52,17 @@ export class CallGroup {
 
   cancel(): void {
     this.isCancelled = true;
-    for (const call of this.calls) call.cancel();
+    for (const call of this.calls) outsideParser(() => call.cancel());
   }
+}
+
+/**
+ * Node.js continues the promise of an answer within its parser of HTTP/2. If a stream is reset from
+ * there, it enters nghttp2 a second time, which may then send empty frames until memory is full, or use
+ * freed memory (nodejs/node#64113). So calls and connections are ended from the event loop.
+ */
+function outsideParser(end: () => void): void {
+  setImmediate(end);
 }
 
 export class MemberConnection {
@@ -106,20 +117,27 @@ export class MemberConnection {
     }
   }
 
-  /** Uses the token of the previous call. */
-  openWatch(request: object): ClientDuplexStream<object, Answers['Watch']> {
+  /** Uses the token of the previous call. Only `group` ends the stream. */
+  openWatch(request: object, group: CallGroup): Pick<WatchStream, 'on'> {
     const { path, encode, decode } = methodOf('Watch');
     const metadata = this.#metadata();
     // Otherwise a member that is cut off from the others reports nothing, forever.
     metadata.set('hasleader', 'true');
     const stream = this.#open().makeBidiStreamRequest(path, encode, decode, metadata);
+    group.calls.add(stream);
     stream.write(request);
     return stream;
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#client?.close();
+    this.#closeClient();
+  }
+
+  #closeClient(): void {
+    const client = this.#client;
+    this.#client = null;
+    if (client !== null) outsideParser(() => client.close());
   }
 
   #send<Name extends Call>(name: Name, request: object, group: CallGroup): Promise<Answers[Name]> {
@@ -167,8 +185,7 @@ export class MemberConnection {
     const state = this.#client?.getChannel().getConnectivityState(false);
     const limitMs = state === connectivityState.CONNECTING ? OPEN_MS_MAX : REOPEN_MS;
     if (state !== connectivityState.READY && performance.now() - this.#openedAt >= limitMs) {
-      this.#client?.close();
-      this.#client = null;
+      this.#closeClient();
       this.#openedAt = performance.now();
       this.#security = readCredentials(this.address, this.#access.tls);
     }
