@@ -43,9 +43,10 @@ class Machine extends InProcessMirror {
     };
     const [program, ...words] = [...launcher, MIRRORCTL, ...line.split(' ')];
     const child = execa(program, words, { env, reject: false });
-    onTestFinished(async () => {
+    onTestFinished(async ({ task }) => {
       child.kill();
-      await child;
+      const { stderr } = await child;
+      if (task.result.state === 'fail') console.error(`${line} in ${this.stateDir}:\n${stderr}`);
     });
     return child;
   }
