@@ -37,7 +37,7 @@ async function openWatch(client, handleChange = () => {}) {
 async function callBetween(client, [before, after], jobs) {
   const answered = client.call('Range', KEY, LIMITS);
   for (let job = 0; job < jobs; job += 1) await null;
-  // This sends the request without its end.
+  // An immediate reset would send the request without its end.
   before.close();
   blockUntilAnswered();
   await answered;

@@ -58,8 +58,8 @@ export class CallGroup {
 
 /**
  * Node.js continues the promise of an answer within its parser of HTTP/2. If a stream is reset from
- * there, it enters nghttp2 a second time, which may then send empty frames until memory is full, or use
- * freed memory (nodejs/node#64113). So calls and connections are ended from the event loop.
+ * there, it may enter nghttp2 a second time, which then sends empty frames until memory is full, or uses
+ * freed memory (nodejs/node#38964, #64113). So calls and connections are ended from the event loop.
  */
 function outsideParser(end: () => void): void {
   setImmediate(end);
