@@ -79,7 +79,10 @@ export function findOtherWay(
 
 function listCandidates({ kind, storage }: DeviceIdentity) {
   return namesIn('/sys/class/block').flatMap((name) => {
-    if (kind === 'file' && !/^loop\d+$/.test(name)) return [];
+    const isLoop = /^loop\d+$/.test(name);
+    if (kind === 'file' && !isLoop) return [];
+    // Linux keeps loop devices that were detached, and they may be many.
+    if (isLoop && !fs.existsSync(`/sys/class/block/${name}/loop`)) return [];
     const number = readSysfs(`/sys/class/block/${name}/dev`) ?? '';
     // A disk does not wait for the file system of an image, which may hang.
     const isImage = backingFileOf(number)?.startsWith('/dev/') === false;

@@ -23,11 +23,18 @@ const attach = (file: string): unknown =>
 const detach = (): unknown => spawnSync('losetup', ['--detach', DEVICE]);
 const scribble = (): void => writeFileSync(DEVICE, 'x', { flag: 'r+', flush: true });
 
+function ask(request: number): number {
+  const control = openSync('/dev/loop-control', 'r');
+  const result = libc().ioctlAt(control, request, BigInt(NUMBER));
+  closeSync(control);
+  return result;
+}
+
+// Otherwise each run would leave another device.
+if (noLoopDevices === null) atEnd(() => ask(LOOP_CTL_REMOVE));
+
 /** As systemd does with its loop devices. The counters of the new one begin at 0. */
 async function createAgain(): Promise<void> {
-  const control = openSync('/dev/loop-control', 'r');
-  onTestFinished(() => closeSync(control));
-  const ask = (request: number): number => libc().ioctlAt(control, request, BigInt(NUMBER));
   await vi.waitFor(() => expect(ask(LOOP_CTL_REMOVE)).toBe(0), WAIT_LIMIT);
   expect(ask(LOOP_CTL_ADD)).toBe(NUMBER);
 }
