@@ -7,7 +7,14 @@ import { libc } from '../../../src/io/syscalls/libc.ts';
 import { isBackedBy } from '../../../src/io/syscalls/loop-backing.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
-import { attachLoop, noLoopDevices, openLeg, scratchFile, testUnless } from '../scratch-devices.ts';
+import {
+  atEnd,
+  attachLoop,
+  noLoopDevices,
+  openLeg,
+  scratchFile,
+  testUnless,
+} from '../scratch-devices.ts';
 
 vi.mock('../../../src/io/syscalls/loop-backing.ts', { spy: true });
 
