@@ -77,12 +77,16 @@ export function findOtherWay(
   return null;
 }
 
+/** Linux keeps loop devices that were detached. They may be many, and a read that fails is slow. */
+export function isAttachedLoop(name: string): boolean {
+  return fs.existsSync(`/sys/block/${name}/loop`);
+}
+
 function listCandidates({ kind, storage }: DeviceIdentity) {
   return namesIn('/sys/class/block').flatMap((name) => {
     const isLoop = /^loop\d+$/.test(name);
     if (kind === 'file' && !isLoop) return [];
-    // Linux keeps loop devices that were detached, and they may be many.
-    if (isLoop && !fs.existsSync(`/sys/class/block/${name}/loop`)) return [];
+    if (isLoop && !isAttachedLoop(name)) return [];
     const number = readSysfs(`/sys/class/block/${name}/dev`) ?? '';
     // A disk does not wait for the file system of an image, which may hang.
     const isImage = backingFileOf(number)?.startsWith('/dev/') === false;

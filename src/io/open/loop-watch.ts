@@ -9,7 +9,7 @@
  * background, because its file system may hang.
  */
 
-import fs from 'node:fs';
+import type { BigIntStats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import {
@@ -24,7 +24,7 @@ import {
 } from '../identity/device-identity.ts';
 import { isBackedBy } from '../syscalls/loop-backing.ts';
 import { within } from '../timers.ts';
-import { describeBlockHolder, namesIn } from './device-holders.ts';
+import { describeBlockHolder, isAttachedLoop, namesIn } from './device-holders.ts';
 
 /** A file system that hangs must not delay what else a poll finds. */
 const ANSWER_MS_MAX = 500;
@@ -193,7 +193,7 @@ function writesIn(statistics: string): number {
 
 function readAttachment(name: string, number: string, writesBefore: number): Attachment | null {
   const read = (attribute: string): string | null => readSysfs(`/sys/block/${name}/${attribute}`);
-  const file = fs.existsSync(`/sys/block/${name}/loop`) ? read('loop/backing_file') : null;
+  const file = isAttachedLoop(name) ? read('loop/backing_file') : null;
   if (file === null) return null;
   return {
     name,
@@ -249,7 +249,7 @@ async function askDownwards(
 }
 
 /** Also waits for the files below a block device, for which `identityOf` would block the thread. */
-async function statDownwards(file: string): Promise<fs.BigIntStats | null> {
+async function statDownwards(file: string): Promise<BigIntStats | null> {
   const found = await stat(file, { bigint: true }).catch(() => null);
   const below = found?.isBlockDevice() ? backingFileOf(deviceNumber(found.rdev)) : null;
   if (below !== null) await statDownwards(below);
