@@ -14,14 +14,15 @@ const ANSWER_MS = 30;
 
 const connect = () => new EtcdClient({ members: process.argv.slice(2), tls: null, user: null });
 const [writer, ...clients] = [connect(), connect(), connect()];
+const changeKey = () => writer.call('Txn', { success: [{ requestPut: KEY }] }, LIMITS);
 
 function blockUntilAnswered() {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ANSWER_MS);
 }
 
 /** Resolves when the watch has reported a change, and so has its stream. */
-async function openWatch(client, handleChange = () => {}) {
-  const { header } = await writer.call('Txn', { success: [{ requestPut: KEY }] }, LIMITS);
+async function openWatch(client, handleChange) {
+  const { header } = await changeKey();
   const opened = Promise.withResolvers();
   const watch = new EtcdWatch(client, '/cancelled/', header.revision - 1, {
     changed: () => {
@@ -59,7 +60,7 @@ async function runRound(jobs) {
     watches.push([await openWatch(client, handleChange), await openWatch(client, handleChange)]);
   }
   isArmed = true;
-  const written = writer.call('Txn', { success: [{ requestPut: KEY }] }, LIMITS);
+  const written = changeKey();
   await setImmediate();
   await setImmediate();
   blockUntilAnswered();
