@@ -140,13 +140,28 @@ for (const [from, fstab, units] of [
 withSystemd('a mount below that of a mirror, as Docker makes them, forms no cycle', () => {
   const fstab = `${SRV}UUID=1 /data/m-1 ext4 _netdev 0 0\n`;
   const mountOn = (point: string) => `[Mount]\nWhat=tmpfs\nWhere=${point}\nType=tmpfs\n`;
+  // Not among the units of the administrator, because the generator cannot know such mounts.
   const units = {
-    'srv-docker-merged.mount': mountOn('/srv/docker/merged'),
-    'data-m\\x2d1-shm.mount': mountOn('/data/m-1/shm'),
+    '../packaged/srv-docker-merged.mount': mountOn('/srv/docker/merged'),
+    '../packaged/data-m\\x2d1-shm.mount': mountOn('/data/m-1/shm'),
   };
-  const isOrder = boot(fstab, { m0: ['/dev/sdb'] }, units, Object.keys(units));
-  for (const mount of Object.keys(units)) {
+  const mounts = Object.keys(units).map((file) => path.basename(file));
+  const isOrder = boot(fstab, { m0: ['/dev/sdb'] }, units, mounts);
+  for (const mount of mounts) {
     expect(isOrder(M0, mount, 'remote-fs.target')).toBe(true);
     expect(isOrder(mount, 'local-fs.target')).toBe(false);
   }
+});
+
+withSystemd('a mount of fstab below that of a mirror keeps the order of its options', () => {
+  const fstab = [
+    '/dev/sdc /srv/usb ext4 nofail 0 0',
+    '/dev/sdd /srv/late ext4 nofail,x-systemd.after=remote-fs.target 0 0',
+    SRV,
+  ].join('\n');
+  const shown = ['srv-usb.mount', 'srv-late.mount'];
+  const isOrder = boot(fstab, { m0: ['/dev/sdb'] }, {}, shown);
+  expect(isOrder(M0, 'srv-usb.mount')).toBe(true);
+  expect(isOrder('srv-usb.mount', 'remote-fs.target')).toBe(false);
+  expect(isOrder('remote-fs.target', 'srv-late.mount')).toBe(true);
 });
