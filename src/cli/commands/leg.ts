@@ -87,7 +87,7 @@ export const legClear: Command = {
     { words: 'mirrorctl leg clear m0 /dev/sdc', does: 'use the leg that is now named /dev/sdc' },
   ],
   notes: [
-    'Use it after `leg fail`, when a missing leg is back, when another disk was inserted under the same name, and when the cause of an I/O error is fixed: regions whose copy failed are retried immediately.',
+    'Use it after `leg fail`, when a missing leg is back but has not returned by itself, when another disk was inserted under the same name, and when the cause of an I/O error is fixed: regions whose copy failed are retried immediately.',
     'A leg gets what it missed. Another file or device, or one that was written meanwhile, gets a complete copy; if it holds data, the command asks first.',
     'If a leg has another path, device name, port or host, give the new one: its label says which leg it is. If several legs have moved, run the command for each.',
   ],

@@ -94,13 +94,13 @@ export const command: Command = {
   examples: [
     { words: 'mirrorctl resize m0 8G --grow-legs', does: 'grow m0 and its image files to 8 GiB' },
     { words: 'mirrorctl resize m0 max', does: 'grow m0 after its disks were enlarged' },
-    { words: 'mirrorctl resize m0 2G --yes', does: 'shrink m0 to 2 GiB' },
+    { words: 'mirrorctl resize m0 2G', does: 'shrink m0 to 2 GiB' },
   ],
   notes: [
     'After growing, recovery copies the new regions. The block device of `attach` grows while it is in use, and the command names the next step, such as resize2fs. Other clients must reconnect, because NBD cannot announce a resize.',
     `max leaves the last ${formatBytes(LABEL_BYTES)} of a disk free for its label, ends with the partition of a leg, and never shrinks the mirror. With --grow-legs, image files do not limit it.`,
     'Spares that are image files on this machine grow with the mirror.',
-    'Before shrinking, shrink the file system and disconnect all clients. The question says whether the file system fits. The data beyond the new size is lost. Image files keep their size.',
+    'Before shrinking, shrink the file system and disconnect all clients. The question says whether the file system fits. The mirror loses the data beyond the new size. Image files keep their size.',
     'The region size does not change. A log in a file grows if necessary; a log on a device must be large enough.',
   ],
 

@@ -250,7 +250,7 @@ export const SETTINGS = {
   'io-timeout': row(timeLimit, {
     ...AT_ACTIVATION,
     default: null,
-    help: `treat a leg or log as failed if a request takes longer than SECS seconds; default ${IO_TIMEOUT_MS / 1000}, but ${SERVER_SILENCE_MS_MAX / 1000} for a remote leg that is silent while another leg is complete`,
+    help: `treat a leg or log as failed if it makes no progress for SECS seconds; default ${IO_TIMEOUT_MS / 1000}, but ${SERVER_SILENCE_MS_MAX / 1000} for a remote leg that is silent while another leg is complete`,
   }),
   'wait-for-last-leg': row(choice('MODE', ['auto', 'on', 'off']), {
     default: 'auto',
