@@ -87,10 +87,10 @@ test('the one setting makes a backup, or its failure is shown', async () => {
     await BackedUpMirror.start({ Kind: ScratchMirror }),
   ];
   for (const one of [failing, m]) one.directory = one.at('backup/m0');
-  const { exitCode } = await schedule(failing, {}, 'mkdir() { false; }');
+  const { exitCode } = await schedule(failing, {}, 'mountpoint() { false; }');
   const isShown = async () => exitCode > 0 || (await failing.mirror.status()).health !== 'ok';
   await expect.poll(isShown, WAIT_LIMIT).toBe(true);
-  await succeeds(schedule(m));
+  await succeeds(schedule(m, {}, 'mountpoint() { mkdir -p "$1"; }'));
   await expect.poll(() => m.names, WAIT_LIMIT).toHaveLength(1);
 });
 
@@ -99,6 +99,19 @@ test('the backups of a mirror are verified by its name', async () => {
   const m = await backedUp();
   await m.do(`set m backup-to=${m.directory}`);
   await succeeds(verify(m, { 'list m0': 'list m', 'verify m0': 'verify m' }));
+});
+
+const move = recipe('Move the backups to another disk');
+test('backups go on in a copy of their directory, but not in a damaged one', async () => {
+  const m = await backedUp();
+  const run = (to) => move(m, { '/new/m0': m.at(to) });
+  await failsWithDamage(m, () => run('damaged'));
+  expect((await m.mirror.status()).backup.directory).toBeNull();
+  await succeeds(run('moved'));
+  await m.write(0);
+  await expect.poll(async () => (await m.run('backup create m')).exitCode, WAIT_LIMIT).toBe(0);
+  expect(await m.do('backup list m')).toContain(m.names[0]);
+  expect((await m.mirror.status()).backup.lastSuccess.directory).toBe(m.at('moved'));
 });
 
 const backUpOffSite = recipe('Keep a disk off site');
