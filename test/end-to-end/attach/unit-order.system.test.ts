@@ -137,23 +137,21 @@ for (const [from, fstab, units] of [
   });
 }
 
-withSystemd('a mount below that of a mirror, as Docker makes them, forms no cycle', () => {
-  const fstab = `${SRV}UUID=1 /data/m-1 ext4 _netdev 0 0\n`;
-  const mountOn = (point: string) => `[Mount]\nWhat=tmpfs\nWhere=${point}\nType=tmpfs\n`;
-  // Not among the units of the administrator, because the generator cannot know such mounts.
-  const units = {
-    '../packaged/srv-docker-merged.mount': mountOn('/srv/docker/merged'),
-    '../packaged/data-m\\x2d1-shm.mount': mountOn('/data/m-1/shm'),
-  };
-  const mounts = Object.keys(units).map((file) => path.basename(file));
-  const isOrder = boot(fstab, { m0: ['/dev/sdb'] }, units, mounts);
-  for (const mount of mounts) {
-    expect(isOrder(M0, mount, 'remote-fs.target')).toBe(true);
-    expect(isOrder(mount, 'local-fs.target')).toBe(false);
-  }
-});
+for (const [fstab, point, unit, ...shown] of [
+  [SRV, '/srv/docker/merged', 'srv-docker-merged.mount'],
+  ['UUID=1 /data/m-1 ext4 _netdev 0 0\n', '/data/m-1/shm', 'data-m\\x2d1-shm.mount'],
+  [`${SRV}/srv/docker /docker none bind,_netdev 0 0\n`, '/docker/merged', 'docker-merged.mount'],
+  ['/dev/mirrorctl/m0 /opt ext4 nofail 0 0\n', '/opt/merged', 'opt-merged.mount', 'opt.mount'],
+] as const) {
+  withSystemd(`a mount on ${point}, as Docker makes them below a mirror, forms no cycle`, () => {
+    const units = { [unit]: `[Mount]\nWhat=tmpfs\nWhere=${point}\nType=tmpfs\n` };
+    const isOrder = boot(fstab, { m0: ['/dev/sdb'] }, units, [unit, ...shown]);
+    expect(isOrder(M0, unit, 'remote-fs.target')).toBe(true);
+    expect(isOrder(unit, 'local-fs.target')).toBe(false);
+  });
+}
 
-withSystemd('a mount of fstab below that of a mirror keeps the order of its options', () => {
+withSystemd('a mount with nofail below that of a mirror does not delay the boot', () => {
   const fstab = [
     '/dev/sdc /srv/usb ext4 nofail 0 0',
     '/dev/sdd /srv/late ext4 nofail,x-systemd.after=remote-fs.target 0 0',
