@@ -188,9 +188,10 @@ const PROGRAM = {
   input: {
     'cli/start': 'src/cli/start.ts',
     'cli/chunks/library': 'src/index.ts',
-    // Tests run commands in their own process through these two.
+    // Tests run commands in their own process through these three.
     'cli/chunks/main': 'src/cli/main.ts',
     'cli/chunks/command-table': 'src/cli/command-table.ts',
+    'cli/chunks/device-identity': 'src/io/identity/device-identity.ts',
     'cli/chunks/lease-worker': 'src/cluster/lease-worker.ts',
   },
   plugins: [changePackages, exportConstants, addFiles, addNotices, addDeclarations],

@@ -35,6 +35,9 @@ const { COMMANDS }: typeof import('../../../src/cli/command-table.ts') = await i
   `${BUILT}/command-table.js`
 );
 const { main }: typeof import('../../../src/cli/main.ts') = await import(`${BUILT}/main.js`);
+const builtIdentity: typeof import('../../../src/io/identity/device-identity.ts') = await import(
+  `${BUILT}/device-identity.js`
+);
 
 const { MIRRORCTL_NODE } = process.env;
 
@@ -107,8 +110,9 @@ export class ScratchMirror {
     this.legs = legs;
     this.stateDir = stateDir;
     // Commands run in this process. An earlier one may have met the hanging loop device of another
-    // test, whose name is used again.
+    // test, whose name is used again. The sources and the built program each remember that.
     silentPaths.clear();
+    builtIdentity.silentPaths.clear();
   }
 
   get logFile(): string {
