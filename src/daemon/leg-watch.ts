@@ -165,6 +165,7 @@ export class LegWatch {
       const previous = known.get(offsetBytes) ?? NOTHING_FOUND;
       this.#known.set(device, known.set(offsetBytes, finding));
       if (isLocal) this.#protect(device, leg, previous.loop, loop);
+      this.#retryIfBack(previous, target);
       this.#report({ mirror: definition.name, index, path }, previous, { target, loop, device });
       return loop;
     });
@@ -174,6 +175,12 @@ export class LegWatch {
       shortened: devices.map((device) => this.#shortened.has(device)),
       absent: devices.map((device) => this.#absent.get(device) ?? null),
     };
+  }
+
+  /** Reads that failed while the file system of a leg was away say nothing about its sectors. */
+  #retryIfBack(previous: LegFinding, { leadsTo }: PathTarget): void {
+    if (previous.leadsTo === 'gone' && leadsTo === 'same')
+      this.#host.command({ command: 'decideBytes', input: { kind: 'retryUnreadable' } });
   }
 
   #protect(

@@ -29,7 +29,7 @@ import { WriteSums } from './checksums/write-sums.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import { FreeSpace } from './free-space/free-space.ts';
 import { TrimPath } from './free-space/trim-path.ts';
-import type { AdminRequest, Input, LegChange, RequestId } from './input.ts';
+import type { AdminRequest, BytesRequest, Input, LegChange, RequestId } from './input.ts';
 import { has, type LegMask, legsOf, maskOfLegs, NO_LEGS, without } from './leg-mask.ts';
 import type { RegionNews } from './log/dirty-log.ts';
 import { LogPath } from './log/log-path.ts';
@@ -436,18 +436,33 @@ export class Engine {
       case 'stopCheck':
         this.check.stop();
         break;
+      case 'retryUnreadable':
       case 'takeStaleBytes':
-        this.repair.replaceUnreadable(this.state.badBytes.choose(request));
-        this.recovery.retryFailed();
-        break;
       case 'acceptLoss':
-        this.repair.replaceUnreadable(this.state.badBytes.accept(request.ranges));
-        this.recovery.retryFailed();
+        this.#salvageAgain(request);
         break;
       case 'stop':
         this.#beginStop();
         break;
     }
+  }
+
+  #salvageAgain(request: BytesRequest): void {
+    const { badBytes } = this.state;
+    switch (request.kind) {
+      case 'retryUnreadable':
+        if (badBytes.unreadable.length === 0) return;
+        badBytes.retry();
+        this.repair.replaceUnreadable(badBytes.retried);
+        break;
+      case 'takeStaleBytes':
+        this.repair.replaceUnreadable(badBytes.choose(request));
+        break;
+      case 'acceptLoss':
+        this.repair.replaceUnreadable(badBytes.accept(request.ranges));
+        break;
+    }
+    this.recovery.retryFailed();
   }
 
   #beginStop(): void {

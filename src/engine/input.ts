@@ -172,6 +172,15 @@ export type LegChange =
    */
   | { readonly kind: 'legLostCache'; readonly leg: LegIndex; readonly isCertain: boolean };
 
+/** What becomes of the bytes that no leg can read. */
+export type BytesRequest =
+  /** A leg that stayed online is back at its path, and may have the unreadable bytes. */
+  | { readonly kind: 'retryUnreadable' }
+  /** The administrator gives up these bytes, as far as no leg can read them. */
+  | { readonly kind: 'acceptLoss'; readonly ranges: ByteRanges }
+  /** Takes those of the bytes that are unreadable from a leg that is behind. */
+  | { readonly kind: 'takeStaleBytes'; readonly leg: LegIndex; readonly ranges: ByteRanges };
+
 export type AdminRequest =
   | { readonly kind: 'pauseRecovery' }
   | { readonly kind: 'resumeRecovery' }
@@ -180,10 +189,7 @@ export type AdminRequest =
   | { readonly kind: 'keepMarked'; readonly bytes: number }
   | { readonly kind: 'throttleCheck'; readonly throttle: Throttle }
   | { readonly kind: 'stopCheck' }
-  /** The administrator gives up these bytes, as far as no leg can read them. */
-  | { readonly kind: 'acceptLoss'; readonly ranges: ByteRanges }
-  /** Takes those of the bytes that are unreadable from a leg that is behind. */
-  | { readonly kind: 'takeStaleBytes'; readonly leg: LegIndex; readonly ranges: ByteRanges }
+  | BytesRequest
   /** The administrator knows that the leg failed: writes are no longer blocked because of it. */
   | { readonly kind: 'acceptLegFailure'; readonly leg: LegIndex; readonly staysHeld?: boolean }
   /**

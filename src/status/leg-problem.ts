@@ -383,9 +383,12 @@ export function areAllDeleted(inSync: readonly number[], targets: readonly PathT
 }
 
 /** The legs that are online but fail as a whole, so a read that fails says nothing about their data. */
-export function findFailingLegs({ engine, legProblems }: ActiveObservation): number[] {
+export function findFailingLegs({ engine, legProblems, targets }: ActiveObservation): number[] {
   return engine.legs.flatMap(({ isOffline, isOnTrial, letter }, leg) => {
-    const isGone = legProblems[leg]?.state === 'missing' && !legProblems[leg].usesOld;
+    const [problem, target] = [legProblems[leg], targets[leg]];
+    // A renamed file goes on working. With errors, its whole file system may have left.
+    const mayHaveLeft = target?.leadsTo === 'gone' && !target.isDeleted && letter !== 'A';
+    const isGone = problem?.state === 'missing' && (!problem.usesOld || mayHaveLeft);
     return !isOffline && (isGone || (letter === 'F' && isOnTrial)) ? [leg] : [];
   });
 }

@@ -110,5 +110,6 @@ export const KNOWN_HISTORIES = {
   'a bad sector that waits for its rewrite is still known after a crash': `${TWO}; set m read-policy=primary; ${ACTIVATE}; recovery pause m; unreadable a 16k+4k; read 0+48k; crash; mend 0`,
   'the advice names an unheard leg that stays online and fails while it is replaced': `create m a b c ${SIZE} --checksums --log core; ${ACTIVATE}; write 22k+4k; crash; leave c; ${ACTIVATE}; leave a; mend 5`,
   'bytes that a failing leg may have are not called lost when recovery is resumed': `${SUMMED}; ${ACTIVATE}; leave a; damage b 4k+40k; check m; read 0+48k; recovery resume m`,
+  'data is not called lost when a read is the first to fail on a leg that is gone': `create m a b --size 48k --region-size 8k; unreadable b 32k+4k; check m; ${ACTIVATE}; leave a; set m on.log-failed=true; return a; sleep 1; mend 0; read 32k+4k`,
   'no repair is advised for the damage of an offline leg that is being replaced': `create m a b --size 48k --region-size 8k --checksums; leg fail m b; ${ACTIVATE}; write 44k+4k | crash 12; damage b 0+44k; check m; mend 1`,
 } as const;

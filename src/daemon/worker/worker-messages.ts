@@ -34,7 +34,7 @@ import type { EraLayout } from '../../engine/backup/era-table.ts';
 import type { LegSyncState } from '../../engine/changes/change-rules.ts';
 import type { SumLayout } from '../../engine/checksums/sum-layout.ts';
 import type { MirrorEvent, PersistentState } from '../../engine/effect.ts';
-import type { CheckRequest, Input } from '../../engine/input.ts';
+import type { BytesRequest, CheckRequest } from '../../engine/input.ts';
 import type { RegionDetails } from '../../engine/region/region-details.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
@@ -156,10 +156,7 @@ export type EngineCommand =
   | { readonly command: 'throttleRecovery'; readonly throttle: Throttle }
   | { readonly command: 'keepMarked'; readonly bytes: number }
   | { readonly command: 'waitForLastLeg'; readonly mode: Settings['wait-for-last-leg'] }
-  | {
-      readonly command: 'decideBytes';
-      readonly input: Extract<Input, { kind: 'acceptLoss' | 'takeStaleBytes' }>;
-    }
+  | { readonly command: 'decideBytes'; readonly input: BytesRequest }
   | { readonly command: 'startCheck'; readonly check: CheckRequest }
   | { readonly command: 'throttleCheck'; readonly throttle: Throttle }
   | { readonly command: 'stopCheck' }
