@@ -126,8 +126,12 @@ export function readMarkedBytes(
   const header = mdBitmapHeaderIn(volume.read(offsetBytes, MD_BITMAP_HEADER_BYTES));
   if (header === null || header.events < array.events) return null;
   if (header.syncSizeBytes < array.sizeBytes) return null;
-  const bytes = volume.read(offsetBytes, mdBitmapBytes(header));
-  const bitmap = readMdBitmap('', bytes, header, offsetBytes, null);
+  if (header.chunkCount === null) return null;
+  if (offsetBytes + mdBitmapBytes(header) > volume.sizeBytes) return null;
+  // A damaged header may claim billions of bits behind the end of the array.
+  const needed = { ...header, chunkCount: Math.ceil(array.sizeBytes / header.chunkBytes) };
+  const bytes = volume.read(offsetBytes, mdBitmapBytes(needed));
+  const bitmap = readMdBitmap('', bytes, needed, offsetBytes, null);
   if (mdFindings(bitmap).some(({ severity }) => severity === 'critical')) return null;
   return Array.from(bitmap.dirtyRuns, ({ first, count }) => ({
     offset: first * header.chunkBytes,
