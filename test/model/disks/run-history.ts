@@ -280,7 +280,18 @@ export class Run {
     if (member !== undefined && isFlushed && this.#nowMs >= member.changedAtMs + NOTICE_MS) {
       member.sealedAtMs = this.#nowMs + NOTICE_MS;
     }
+    for (const served of this.#sealedAtServers()) {
+      if (served.label === label) served.sealedAtMs = this.#nowMs + NOTICE_MS;
+    }
     this.#bay.unplug(label, how);
+  }
+
+  /** A leg server records the start of its disk only when it sees it leave; docs/promises.md has that limit. */
+  #sealedAtServers(): Member[] {
+    const bay = this.#bay;
+    return bay.members.filter(
+      ({ label, sealedAtMs }) => bay.isServed && bay.works(label) && Number.isFinite(sealedAtMs),
+    );
   }
 
   /** For the disks whose departure the mirror may not have recorded yet. */
@@ -299,6 +310,7 @@ export class Run {
 
   async #restart(labels: readonly string[]): Promise<void> {
     this.#endSession();
+    for (const served of this.#sealedAtServers()) served.sealedAtMs = Number.POSITIVE_INFINITY;
     await this.#bay.restart(labels);
   }
 
