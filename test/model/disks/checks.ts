@@ -77,7 +77,7 @@ function refuseLateReturn(moment: Moment, member: Member, index: number): void {
   const hasSource =
     findServing(moment).length > 0 || bay.members.every((one) => isUsable(bay, one));
   // After a crash, one that was absent may have the right version of a block, and needs a command.
-  if (!hasSource || !isUsable(bay, member) || status.verdict.problem === 'leg-held') return;
+  if (!hasSource || !isUsable(bay, member) || status.problems.includes('leg-held')) return;
   const sinceMs = Math.max(...bay.members.map(({ changedAtMs }) => changedAtMs));
   const pauseMs = Math.min(PAUSE_MS_MAX, RETURN_MS * (2 ** Math.max(0, absences - 1) - 1));
   if (nowMs < sinceMs + RETURN_MS + pauseMs || findServing(moment).includes(member)) return;
