@@ -4,6 +4,7 @@
  */
 import { namesBytes } from '../damage-record.ts';
 import type { MirrorDefinition } from '../definition.ts';
+import { PARTIAL, partialSourceIncident } from '../partial-leg.ts';
 import type { StateFile } from '../recorded-state.ts';
 import type { StoredIncident } from '../trouble-record.ts';
 import type { SettingPair } from './setting-rules.ts';
@@ -104,6 +105,8 @@ export function restoreProtections(
     const text = `a rollback was not complete, so the data is partly old and partly new; repeat it after the activation, before any other use: mirrorctl backup rollback ${mirror} DIR --at BACKUP`;
     notices.push({ path: MIXED, text });
   }
+  if (names.delete(PARTIAL))
+    notices.push({ path: PARTIAL, text: partialSourceIncident('a leg', at).text });
   if (rows.length < names.size) {
     const text = `the labels do not say which settings were on, such as checksums, backups and mail; to review them: mirrorctl set ${mirror}`;
     notices.push({ path: UNKNOWN, text });
