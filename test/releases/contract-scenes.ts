@@ -546,6 +546,12 @@ async function mdArray(session: Session): Promise<void> {
   await session.json('show m', 'table m --dmsetup', 'resize m max -n');
 }
 
+async function checkHours(session: Session): Promise<void> {
+  await session.prepare(CREATE);
+  await session.json('set m check-hours=22:00-06:00 direct=disks', 'set m check-hours=late');
+  await session.json('status m');
+}
+
 /** The exported values and types, the methods of a mirror, and what those return without a daemon. */
 async function library(session: Session): Promise<void> {
   const home = path.resolve(fs.realpathSync(session.build.command), '../..');
@@ -610,6 +616,7 @@ export const SCENES: readonly Scene[] = [
   { name: 'upkeep of backups', since: 'af6a96fa', play: backupUpkeep },
   { name: 'conversion', since: '0dc6d993', needsEtcd: true, play: conversion },
   { name: 'md array', since: '56275d0a', play: mdArray },
+  { name: 'check hours', since: '9bf6f461', isQuick: true, play: checkHours },
 ];
 
 export function canPlay(release: Release, { since = RELEASES[0] }: Scene): boolean {

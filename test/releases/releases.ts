@@ -9,6 +9,7 @@ export const RELEASES = [
   'af6a96fa',
   '0dc6d993',
   '56275d0a',
+  '9bf6f461',
 ] as const;
 export type Release = (typeof RELEASES)[number];
 

@@ -4,7 +4,7 @@ import { test as always, expect } from 'vitest';
 import { describeUnless, testUnless } from '../io/scratch-devices.ts';
 import { IS_SAMPLE } from '../sample.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
-import { inTurns, releasesSince, sampleSince } from './releases.ts';
+import { firstSince, inTurns, releasesSince, sampleSince } from './releases.ts';
 import {
   expectLegs,
   fileOf,
@@ -80,6 +80,23 @@ for (const release of releasesSince('f32511bf').slice(0, IS_SAMPLE ? 3 : Infinit
       expect(readFileSync(fileOf(mirror, 'alerts'), 'utf8')).toContain(undelivered[0].text);
       await mirror.do('acknowledge', 'm');
       expect((await mirror.status()).incidents).toEqual([]);
+    },
+  );
+}
+
+for (const release of firstSince('9bf6f461')) {
+  testUnless(noLabels)(
+    `${release}: a leg that differs only in free space counts as a copy, and the settings stay`,
+    async () => {
+      const mirror = openInProcess(release, 'filling');
+      expect(await mirror.status()).toMatchObject({
+        health: 'ok',
+        problems: ['free-space-differs'],
+      });
+      const listed = await mirror.do('set', 'm');
+      for (const row of [/direct +disks/, /check-hours +22:00-06:00/]) expect(listed).toMatch(row);
+      await recover(mirror);
+      expectLegs(mirror, { 'a.img': 'new data', 'b.img': 'new data' });
     },
   );
 }

@@ -14,6 +14,8 @@ import { all, NOTHING } from '../../src/cluster/rules/transaction.ts';
 import type { ByteRange } from '../../src/core/byte-ranges.ts';
 import { REPORT_BYTES } from '../../src/legs/remote/ask-server.ts';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
+import { openExport } from '../../src/nbd/client/open-export.ts';
+import { ADVISORY_TRIM } from '../../src/nbd/protocol/constants.ts';
 import { freePorts } from '../cluster/free-ports.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import type { LegServer } from './machine.ts';
@@ -209,8 +211,15 @@ const CASES: Readonly<Record<string, Case>> = {
   recording: writeRecording,
 };
 
-/** For releases that have the command. */
-const LATER_CASES: Readonly<Record<string, { command: string[]; write: Case }>> = {
+interface LaterCase {
+  /** The case is for releases that have this command. */
+  readonly command: string[];
+  /** For a release that has added no command: a word that the help of the command must have. */
+  readonly mentions?: string;
+  readonly write: Case;
+}
+
+const LATER_CASES: Readonly<Record<string, LaterCase>> = {
   attached: { command: ['attach'], write: writeAttachment },
   served: { command: ['leg', 'serve'], write: writeServed },
   shared: { command: ['leg', 'serve'], write: writeShared },
@@ -261,7 +270,35 @@ const LATER_CASES: Readonly<Record<string, { command: string[]; write: Case }>> 
   'md-imported': { command: CLUSTER_ADD, write: importArray },
   'md-taken-over': { command: CLUSTER_ADD, write: writeArrayTakenOver },
   'new-keys': { command: CLUSTER_ADD, write: writeNewKeys },
+  // Likewise for the setting `check-hours`.
+  filling: { command: ['set'], mentions: 'check-hours', write: writeFilling },
 };
+
+/** Leg 1 has missed a write. Then those bytes were discarded, and recovery has not compared them yet. */
+async function writeFilling(scene: Scene): Promise<void> {
+  // A discard counts only at this distance from both ends of the mirror.
+  const marginBytes = 16 * 1024 * 1024;
+  const geometry = [
+    '--size',
+    `${2 * marginBytes + SIZE_BYTES}`,
+    '--region-size',
+    `${REGION_BYTES}`,
+  ];
+  await scene.do('create', 'm', ...LEGS, ...geometry);
+  await scene.do('set', 'm', 'direct=disks', 'check-hours=22:00-06:00');
+  await scene.activate();
+  await scene.write(0, NEW_DATA);
+  await scene.do('leg', 'fail', 'm', '1');
+  await scene.write(marginBytes, OLD_DATA);
+  await scene.do('recovery', 'pause', 'm');
+  await scene.do('leg', 'clear', 'm', '1');
+  const uri = { address: { path: scene.file('state/run/m.nbd') }, tls: null };
+  const client = new NbdClient(await openExport(uri, 'm', undefined, { infos: [ADVISORY_TRIM] }));
+  await client.trim(marginBytes, SIZE_BYTES);
+  await client.flush().finally(() => client.close());
+  await scene.do('wait', 'm', '--until', 'redundant', '--timeout', '60');
+  await scene.deactivate();
+}
 
 /** The legs are the members of an md array that has crashed. They still have its superblocks. */
 async function importArray(scene: Scene): Promise<void> {
@@ -740,9 +777,9 @@ if (word === undefined || target === undefined) {
 }
 const program = path.resolve(word);
 const cases = Object.entries(CASES);
-for (const [name, { command, write }] of Object.entries(LATER_CASES)) {
-  const { exitCode } = await new Machine(program, os.tmpdir()).run('help', ...command);
-  if (exitCode === 0) cases.push([name, write]);
+for (const [name, { command, mentions = '', write }] of Object.entries(LATER_CASES)) {
+  const { exitCode, stdout } = await new Machine(program, os.tmpdir()).run('help', ...command);
+  if (exitCode === 0 && stdout.includes(mentions)) cases.push([name, write]);
 }
 for (const [name, write] of cases) {
   if (wanted.length > 0 && !wanted.includes(name)) continue;
