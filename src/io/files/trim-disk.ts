@@ -43,9 +43,10 @@ export async function trimDisk(
   await discardAsync(device.fd, body.offset, body.length);
   endFallocate(device);
   for (const part of unitsOf(range, PART_BYTES)) {
-    for (const kept of await findData(device, part)) {
-      if (endOf(kept) > range.offset + EDGE_BYTES && kept.offset < endOf(range) - EDGE_BYTES)
-        keepingData.add(device);
+    const found = await findData(device, part);
+    if (found?.some((kept) => isInMiddle(kept, range))) keepingData.add(device);
+    // A read that fails says nothing about what the disk does with discards.
+    for (const kept of found ?? [part]) {
       const error = await new Promise<IoError | null>((ended) => zeroing.write(kept, ended));
       if (error !== null) return error;
     }
@@ -53,8 +54,14 @@ export async function trimDisk(
   return null;
 }
 
-/** The blocks that are not known to read as zeroes. Zeroes in the others would allocate them again. */
-async function findData(device: OpenDevice, part: ByteRange): Promise<ByteRange[]> {
+const isInMiddle = (kept: ByteRange, range: ByteRange): boolean =>
+  endOf(kept) > range.offset + EDGE_BYTES && kept.offset < endOf(range) - EDGE_BYTES;
+
+/**
+ * The blocks that do not read as zeroes; null if `part` cannot be read. Zeroes in the other blocks would
+ * allocate them again.
+ */
+async function findData(device: OpenDevice, part: ByteRange): Promise<ByteRange[] | null> {
   // A trim that has timed out may still use its buffer.
   const buffer = idleBuffers.get(device) ?? pageAlignedBuffer(PART_BYTES);
   idleBuffers.delete(device);
@@ -64,7 +71,7 @@ async function findData(device: OpenDevice, part: ByteRange): Promise<ByteRange[
     readUncached(POOL_CALLS, device, into, part.offset, ended, aligned),
   );
   idleBuffers.set(device, buffer);
-  if (error !== null) return [part];
+  if (error !== null) return null;
   if (areZeroes(into)) return [];
   return new BlockSet(part, (from, to) => !areZeroes(into, from, to)).ranges();
 }

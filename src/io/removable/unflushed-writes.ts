@@ -12,6 +12,7 @@ import {
   NO_BYTES,
   withoutBytes,
 } from '../../core/byte-ranges.ts';
+import { invariant } from '../../core/invariant.ts';
 import { byteCount, byteOffset, type LegIndex } from '../../core/units.ts';
 import type { WriteOperation, ZeroOperation } from '../backend.ts';
 import type { CopyAccess, CopyBuffer } from '../copy/copy-access.ts';
@@ -27,7 +28,8 @@ interface KeptWrite extends ByteRange {
   readonly number: number;
   /** Null: it has written zeroes, or is durable. */
   readonly data: CopyBuffer | null;
-  readonly mayPunch: boolean;
+  /** It is repeated with all its options, so that a trim stays a trim. Null: it has written data. */
+  readonly zero: ZeroOperation | null;
   /** It had FUA, so it is only kept to protect its bytes from the repetition of an earlier write. */
   readonly isDurable: boolean;
 }
@@ -75,8 +77,8 @@ export class UnflushedWrites {
     if (isDurable && this.#kept.length === 0) return;
     const { offset, length } = rangeOf(write);
     const data = write.kind === 'write' && !isDurable ? this.#copyOf(write.from) : null;
-    const mayPunch = write.kind === 'zero' && write.mayPunch;
-    const kept = { number: this.latest, offset, length, data, mayPunch, isDurable };
+    const zero = write.kind === 'zero' ? write : null;
+    const kept = { number: this.latest, offset, length, data, zero, isDurable };
     this.#kept.push(kept);
     this.bytes += weightOf(kept);
   }
@@ -99,7 +101,7 @@ export class UnflushedWrites {
     this.latest += 1;
     this.#lastCopied = this.latest;
     if (this.#kept.length === 0) return;
-    const kept = { ...range, number: this.latest, data: null, mayPunch: false, isDurable: true };
+    const kept = { ...range, number: this.latest, data: null, zero: null, isDurable: true };
     this.#kept.push(kept);
     this.bytes += weightOf(kept);
   }
@@ -134,9 +136,8 @@ export class UnflushedWrites {
 
 function partOf(kept: KeptWrite, { offset, length }: ByteRange, leg: LegIndex): Write {
   const place = { leg, offset: byteOffset(offset), fua: false };
-  if (kept.data === null) {
-    return { kind: 'zero', ...place, length: byteCount(length), mayPunch: kept.mayPunch };
-  }
+  if (kept.zero !== null) return { ...kept.zero, ...place, length: byteCount(length) };
+  invariant(kept.data !== null, 'a write that is not durable is kept with its data');
   const start = offset - kept.offset;
   const from = kept.data.data(kept.length).subarray(start, start + length);
   return { kind: 'write', ...place, from };

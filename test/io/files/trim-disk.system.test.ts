@@ -74,7 +74,9 @@ test('a disk that frees only whole chunks, and so keeps the ends of a range, is 
   expect(keepsDiscardedData(device)).toBe(false);
 });
 
-test('a range that cannot be read back gets zeroes', async () => {
-  const beyond = { offset: SIZE, length: MIB };
-  expect(await trim(diskThatKeeps([]), beyond)).toEqual([beyond]);
+test('a range that cannot be read back gets zeroes, and does not mark the disk', async () => {
+  const beyond = { offset: SIZE, length: 2 * MIB };
+  const device = diskThatKeeps([]);
+  expect(await trim(device, beyond)).toEqual([beyond]);
+  expect(keepsDiscardedData(device)).toBe(false);
 });

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { DiskFacts } from '../../machine/block-device.ts';
 import { reboot } from '../support/model-disk.ts';
-import { bootNewMachine, fs, poll } from '../support/stage.ts';
+import { bootNewMachine, fs, pass, poll, until } from '../support/stage.ts';
 import { BLOCK, FAR, REGION_BYTES, SIZE_BYTES, UsedMirror, usedDisk } from './used-mirror.ts';
 
 beforeEach(bootNewMachine);
@@ -45,6 +45,23 @@ test('a disk that keeps discarded data stays equal to the other, and ends the tr
   await finishTrims(mirror);
   expect(discardedBytes(mirror)).toEqual([bytes, bytes]);
   await mirror.expectCleanEnd();
+});
+
+test('a trim that is lost with the cache of an unplugged disk is repeated as a trim', async () => {
+  const mirror = await paused();
+  const bytes = FAR - REGION_BYTES;
+  await mirror.free(REGION_BYTES, bytes);
+  await mirror.do('recovery', 'resume', 'm');
+  await until('the trims', () => discardedBytes(mirror).every((some) => some === bytes));
+  await pass(100);
+  const before = mirror.disks.map(({ medium }) => medium.writtenBytes);
+  await Promise.all(mirror.disks.map((disk) => disk.unplug()));
+  await pass(2000);
+  for (const disk of mirror.disks) disk.plug();
+  await mirror.expectCleanEnd();
+  const written = mirror.disks.map(({ medium }, leg) => medium.writtenBytes - before[leg]);
+  expect(Math.max(...written)).toBeLessThan(bytes / 2);
+  expect(discardedBytes(mirror)).toEqual([2 * bytes, 2 * bytes]);
 });
 
 test('a power failure loses only the trims that wait', async () => {
