@@ -92,7 +92,10 @@ function readRecords({ stateDir }: ScratchMirror): StoredRecords {
 
 // In the usual run each release gets one test, which opens its version of the state file.
 describe.each(RELEASES)('a mirror of release %s', (release: Release) => {
-  const test = inTurns(RELEASES, release, testUnless(cannotRestore(release)));
+  const always = testUnless(cannotRestore(release));
+  const test = inTurns(RELEASES, release, always);
+  // There are more releases than tests, so those that get no turn share the last one.
+  const lastTest = RELEASES.indexOf(release) >= EXPECTATIONS.length ? always : test;
 
   for (const { name, result, primary, copiedRegions, legs } of EXPECTATIONS) {
     test(`${name}: ${result}`, async () => {
@@ -107,7 +110,7 @@ describe.each(RELEASES)('a mirror of release %s', (release: Release) => {
     });
   }
 
-  test('leg-fail: the leg is stale, and gets only the two regions that it lacks', async () => {
+  lastTest('leg-fail: the leg is stale, and gets only the two regions that it lacks', async () => {
     const mirror = openInProcess(release, 'leg-fail', withCanary('a.img'));
     const stored = readRecords(mirror);
     await expectStaleLeg0(mirror);
