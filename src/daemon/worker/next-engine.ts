@@ -50,17 +50,16 @@ export function createNextEngine(
   const offline = translate(without(previous.allLegs, previous.onlineLegs));
   syncMap.setOnline(without(syncMap.allLegs, union(offline, maskOfLegs(missing))));
   const log = newLog(load, before.state.log, geometry);
-  const unsettled = new UnsettledRegions(geometry, context.sums?.layout.blockBytes);
-  const canChoose = context.sums !== null || known.length >= VOTERS_MIN;
   for (let region = 0 as RegionIndex; region < geometry.regionCount; region++) {
     if (!syncMap.isInSync(region)) log.mark(region);
-    if (canChoose && trust.unsettled.has(region)) {
-      unsettled.add(region);
-      for (const range of commonBytes(trust.unsettled.writtenIn(region), [
-        geometry.rangeOf(region),
-      ]))
-        unsettled.addWritten(range);
-    }
+  }
+  const unsettled = new UnsettledRegions(geometry, context.sums?.layout.blockBytes);
+  const canChoose = context.sums !== null || known.length >= VOTERS_MIN;
+  for (const region of canChoose ? trust.unsettled : []) {
+    if (!geometry.contains(region)) break;
+    unsettled.add(region);
+    for (const range of commonBytes(trust.unsettled.writtenIn(region), [geometry.rangeOf(region)]))
+      unsettled.addWritten(range);
   }
   const damage = known.map((old) =>
     old === null ? NO_DAMAGE : damageWithin(trust.damage.of(old), geometry.sizeBytes),
