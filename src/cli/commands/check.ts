@@ -7,7 +7,7 @@ import { formatBytes, formatLegCount, formatRegions } from '../../core/sizes.ts'
 import { isRepair } from '../../daemon/check/check-recorder.ts';
 import { withAnswer } from '../../engine/changes/last-copy.ts';
 import { refuseUnnamedLoss } from '../../engine/changes/unnamed-loss.ts';
-import { isRepairable } from '../../engine/checksums/judge-blocks.ts';
+import { isRepairable, VOTERS_MIN } from '../../engine/checksums/judge-blocks.ts';
 import { parseRanges } from '../../forensics/log/region-ranges.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { findLeg } from '../../legs/leg-address.ts';
@@ -43,6 +43,7 @@ import { formatCheck } from '../output/format-check.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
 import { checkedBytes, printWithOwners } from '../output/print-owners.ts';
 import { ByteRate, PROGRESS_FLAG, Progress } from '../output/progress.ts';
+import { warnAfterCheck, warnBeforeRepair } from '../output/warn-of-caches.ts';
 import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 
 export const command: Command = {
@@ -92,6 +93,7 @@ export const command: Command = {
     'Clients can use the mirror during a check; only writes to the region that is being compared wait. Recovery and clients have priority. Regions that are out of sync are skipped.',
     'With checksums, a check of an active mirror heals damaged blocks, and computes the checksums that are missing. Without them three or more legs vote: reads avoid the outvoted leg, and --repair overwrites its blocks.',
     'Otherwise a check cannot know which leg is correct, so it changes nothing unless you name that leg with --repair --from. That overrules checksums and votes, so mirrorctl checks first, and warns you if good data would be overwritten. The leg becomes the primary, and recovery copies the regions that differ. Until then they are read only from the primary.',
+    'A repair does not reach the caches of clients. Unless checksums have kept the damage from them, mount a file system again before anything writes to it.',
     'The result names the partitions that hold mismatches, unreadable and lost bytes; for ext2, ext3 and ext4 also the files, if debugfs is installed.',
     'Ctrl-C pauses a check, and --resume continues it. After a crash or a deactivation it continues at the next activation, and after a change of the legs or the size when the legs are in sync.',
     'The command itself checks and repairs an inactive mirror, which stays inactive and serves no clients.',
@@ -115,6 +117,8 @@ export const command: Command = {
     if (!isRepair(request)) printNotes(environment, await mirror.findNewerLabels(), mirror.name);
     const { notes, loss } = await check.plan(request);
     printNotes(environment, notes);
+    const mayVote = isRepair(request) && definition.legs.length >= VOTERS_MIN;
+    if (request.repairFrom !== null || mayVote) await warnBeforeRepair(environment, mirror);
     if (flags.has('dry-run')) return printPlan(environment, mirror, check, request, loss);
     await check.start(
       isRepair(request)
@@ -412,6 +416,7 @@ async function printResult(
 ): Promise<ExitCode> {
   const { name } = mirror;
   await print(environment, mirror, report, flags);
+  await warnAfterCheck(environment, mirror, report);
   const badLegs = legs.filter(({ letter }) => letter === 'D');
   for (const { path, cause } of badLegs) {
     // Daemons of the first release name no cause.

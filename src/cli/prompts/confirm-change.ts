@@ -35,6 +35,7 @@ import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 import { formatEarlierCopy, formatRemovedLeg } from '../output/format-removed-leg.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
+import { warnBeforeChange } from '../output/warn-of-caches.ts';
 import { confirmLoss, foreseeLoss } from './confirm-loss.ts';
 
 /** `stepAfterGrowth`: what grows the content of the mirror, for a device that is not known here. */
@@ -48,6 +49,7 @@ export async function changeMirror(
   const dryRun = flags.has('dry-run');
   const planned = await mirror.prepareChange(named);
   try {
+    if (planned.isActive) await warnBeforeChange(environment, mirror, planned.change);
     await confirmPlan(environment, flags, mirror, planned);
     printNotes(environment, planned.missingProtection, planned.definition.name);
     const plan = dryRun ? planned.plan : await planned.apply();

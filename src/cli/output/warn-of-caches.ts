@@ -1,0 +1,93 @@
+/**
+ * Warns that a repair does not reach the caches of clients. A file system keeps the wrong page that it has
+ * read, and stores it on all legs with the next write to a part of it. NBD cannot make a client drop its cache.
+ */
+
+import { command, formatAdvice, type Step, step } from '../../core/advice.ts';
+import { attempt, expected, MirrorError } from '../../core/errors.ts';
+import type { MirrorChange } from '../../engine/changes/change-rules.ts';
+import type { Mirror } from '../../mirror/mirror.ts';
+import type { CheckReport } from '../../schema/check-report.ts';
+import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
+import { readAttachment } from '../../state-dir/attachment-file.ts';
+import { readClients } from '../../state-dir/clients-file.ts';
+import type { Environment } from '../environment.ts';
+import { printNotes } from './print-answer.ts';
+
+const DANGER =
+  'where the legs have differed, clients may keep the wrong version in their caches, and their next write can store it on all legs';
+
+const WHEN = {
+  before: 'let nothing write until this has ended, and then',
+  after: 'before anything writes,',
+} as const;
+
+/** These end the reads from a leg, which decides a mismatch as a repair does. */
+const DECIDING_CHANGES: readonly MirrorChange['change'][] = [
+  'setPrimary',
+  'failLeg',
+  'removeLeg',
+  'replaceLeg',
+];
+
+export async function warnBeforeRepair(environment: Environment, mirror: Mirror): Promise<void> {
+  warn(environment, mirror, await statusIfActive(mirror), 'before');
+}
+
+/** A block that fails its checksum was never returned. A vote changes what reads return even without a repair. */
+export async function warnAfterCheck(
+  environment: Environment,
+  mirror: Mirror,
+  { tally, damage = [] }: CheckReport,
+): Promise<void> {
+  if (tally.repaired > 0 || damage.some(({ basis }) => basis === 'vote'))
+    warn(environment, mirror, await statusIfActive(mirror), 'after');
+}
+
+export async function warnBeforeChange(
+  environment: Environment,
+  mirror: Mirror,
+  { change }: MirrorChange,
+): Promise<void> {
+  if (!DECIDING_CHANGES.includes(change)) return;
+  const status = await statusIfActive(mirror);
+  if (status?.mismatchedRegions) warn(environment, mirror, status, 'before');
+}
+
+async function statusIfActive(mirror: Mirror): Promise<MirrorStatus | null> {
+  const status = await mirror.activeStatus().catch(expected);
+  return status instanceof MirrorError ? null : status;
+}
+
+function warn(
+  environment: Environment,
+  mirror: Mirror,
+  status: MirrorStatus | null,
+  when: keyof typeof WHEN,
+): void {
+  const action = actionToDropCaches(mirror, status, WHEN[when]);
+  if (action !== null) printNotes(environment, [formatAdvice([step(DANGER), action])], mirror.name);
+}
+
+/** Null if no client uses the mirror, or waits for it. */
+function actionToDropCaches(
+  { paths, name }: Mirror,
+  status: MirrorStatus | null,
+  when: string,
+): Step | null {
+  const attached = attempt(() => readAttachment(paths, name));
+  // The units of the setting `run` mount the disk themselves, and `detach` would end its failover.
+  if (attached.ok && attached.value !== null && attached.value.units === undefined) {
+    const { mountPoint } = attached.value;
+    return step(
+      `${when} stop the programs that use it, and attach it again: `,
+      command`mirrorctl detach ${name}`,
+      command`mirrorctl attach ${name} ${mountPoint === null ? [] : ['--mount', mountPoint]}`,
+    );
+  }
+  const known = attempt(() => readClients(paths, name));
+  const isUsedHere = !known.ok || known.value !== null || Boolean(status?.clients?.length);
+  const isUsedElsewhere = status?.nodes.some(({ alive, local }) => alive && !local) === true;
+  if (!isUsedHere && !isUsedElsewhere) return null;
+  return step(`${when} unmount its file systems and mount them again, and restart other clients`);
+}

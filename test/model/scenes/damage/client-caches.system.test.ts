@@ -1,0 +1,80 @@
+/** Where a command changes what clients may have read, it says how to empty their caches. */
+import { beforeEach, expect, test } from 'vitest';
+import { bootNewMachine, fs } from '../support/stage.ts';
+import { BLOCK, damage, summedMirror } from '../support/summed-mirror.ts';
+
+const BEFORE = /caches.*; let nothing write until this has ended, and then unmount/;
+const AFTER = /caches.*; before anything writes, unmount/;
+
+beforeEach(bootNewMachine);
+
+/** A client is connected, and has read a block that is damaged on the primary. */
+async function afterWrongRead(legCount: number, flags: string[] = []) {
+  const { mirror, client, legs } = await summedMirror(legCount, flags);
+  await mirror.inSync();
+  damage(legs[0], BLOCK);
+  await client.read(BLOCK, BLOCK);
+  const notesOf = async (line: string) => (await mirror.run(...line.split(' '))).stderr;
+  return { mirror, client, notesOf };
+}
+
+test.each([
+  [2, 'check m --repair --from 1 --yes'],
+  [3, 'check m --repair --yes'],
+])('with %i legs, `%s` warns before and after the repair', async (legCount, line) => {
+  const { notesOf } = await afterWrongRead(legCount);
+  const notes = await notesOf(line);
+  expect(notes).toMatch(BEFORE);
+  expect(notes).toMatch(AFTER);
+});
+
+test('a check warns when a vote makes reads avoid a leg', async () => {
+  const { notesOf } = await afterWrongRead(3);
+  expect(await notesOf('check m')).toMatch(AFTER);
+});
+
+test.each([
+  'check m --repair --from 1 --yes --no-wait',
+  'check m --repair --from 1 --dry-run',
+  'leg set m 1 --primary --yes',
+  'leg fail m 0 --yes',
+  'leg remove m 0 --yes',
+  'leg replace m 0 new.img --yes',
+])('`%s` warns if the legs differ', async (line) => {
+  const { notesOf } = await afterWrongRead(2);
+  expect(await notesOf('check m')).not.toContain('caches');
+  expect(await notesOf(line)).toMatch(BEFORE);
+});
+
+test('the repair of an inactive mirror warns while a client waits for it', async () => {
+  const { mirror, notesOf } = await afterWrongRead(2);
+  await mirror.do('deactivate', 'm', '--yes');
+  expect(await notesOf('check m --repair --from 1 --yes')).toMatch(AFTER);
+});
+
+test('for an attached mirror, the warning has the commands that mount it again', async () => {
+  const { mirror, notesOf } = await afterWrongRead(2);
+  const attachment = {
+    schema: 'mirrorctl.attachment/1',
+    bootId: fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim(),
+    device: '/dev/mirrorctl/m',
+    mountPoint: '/srv',
+    activated: false,
+  };
+  fs.writeFileSync(`${mirror.stateDir}/m.attached`, JSON.stringify(attachment));
+  expect(await notesOf('check m --repair --from 1 --yes')).toContain(
+    'mirrorctl detach m && mirrorctl attach m --mount /srv',
+  );
+});
+
+test('there is no warning where checksums have kept the damage from clients', async () => {
+  const { notesOf } = await afterWrongRead(2, ['--checksums']);
+  expect(await notesOf('check m --repair --yes')).not.toContain('caches');
+  expect(await notesOf('leg fail m 0')).not.toContain('caches');
+});
+
+test('there is no warning without clients', async () => {
+  const { client, notesOf } = await afterWrongRead(2);
+  await client.close();
+  expect(await notesOf('check m --repair --from 1 --yes')).not.toContain('caches');
+});
