@@ -207,6 +207,7 @@ function openSums(
     pageBytes,
   };
   const table = new SumTable(directory, true, scenario.checksums?.cachedPages);
+  if (isKept) table.cache.preload(resumed.readPartialPages());
   return isKept ? { table, tentative: resumed.tentative } : { table };
 }
 

@@ -105,7 +105,7 @@ export class MirrorState {
     this.log = log;
     this.sums = sums;
     this.eras = eras;
-    this.trust = new Trust(options, { ...log.traits, hasSums: sums !== null, blockBytes });
+    this.trust = new Trust(options, { ...log.traits, sums, blockBytes });
     this.syncMap = this.trust.syncMap;
     this.damage = this.trust.damage;
     this.badBytes = new BadBytes(options.lost);

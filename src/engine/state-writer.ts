@@ -16,7 +16,7 @@ import { invariant } from '../core/invariant.ts';
 import type { LegIndex } from '../core/units.ts';
 import { type LegDamage, withUnheard } from '../schema/damage-record.ts';
 import type { PersistentState } from './effect.ts';
-import { has, type LegMask, NO_LEGS } from './leg-mask.ts';
+import { has, type LegMask, NO_LEGS, without } from './leg-mask.ts';
 import { RESUMED_EPOCH } from './log/marks.ts';
 import type { MirrorState } from './mirror-state.ts';
 
@@ -141,7 +141,7 @@ export class StateWriter {
     this.#recordedLost = joinRanges([...this.#recordedLost, ...this.#writing.lost]);
     this.#callbacks = this.#nextCallbacks;
     this.#nextCallbacks = [];
-    this.#storeSumsOfWrong(this.#writing, (state) => {
+    this.#storeSumsFirst(this.#writing, (state) => {
       this.#writing = state;
       this.#state.emit({ kind: 'writeState', state: this.#withKeptExtents(state) });
     });
@@ -165,14 +165,20 @@ export class StateWriter {
   /**
    * After a crash the stored sum of a wrong block counts as certain (settle-path.ts). An older one
    * would let a leg that has missed a write undo it, so no entry is stored before its sum.
+   *
+   * Likewise, a leg that differs in free space stays stale in the file until the sums that the discards
+   * have ended are gone. After a crash it would fail them, and the other leg would seem to be right.
    */
-  #storeSumsOfWrong(next: PersistentState, write: (state: PersistentState) => void): void {
+  #storeSumsFirst(next: PersistentState, write: (state: PersistentState) => void): void {
     const { sums, isReadOnly } = this.#state;
     const before = this.#summedDamage;
     const changed = next.damage.flatMap(({ wrong }, leg) =>
       wrong === before[leg]?.wrong ? NO_BYTES : wrong,
     );
-    if (sums === null || isReadOnly || changed.length === 0) {
+    const mayClearLeg =
+      this.#written === null || without(this.#written.missing, next.missing) !== NO_LEGS;
+    const needsSums = changed.length > 0 || (next.differsInFreeSpace === true && mayClearLeg);
+    if (sums === null || isReadOnly || !needsSums) {
       this.#summedDamage = next.damage;
       write(next);
       return;

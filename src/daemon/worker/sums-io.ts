@@ -31,8 +31,9 @@ export class SumsIo {
   failure: string | null = null;
   readonly #backend: TimedBackend;
 
-  constructor({ device, layout, words }: SumsStart, limitMs: number) {
+  constructor({ device, layout, words, pages }: SumsStart, limitMs: number) {
     this.table = new SumTable(new SumDirectory(layout, crc32, words), device.isWritable);
+    if (pages !== undefined) this.table.cache.preload(pages);
     this.#backend = sideFileBackend(device, limitMs);
   }
 

@@ -32,6 +32,7 @@ import type { LegIndex } from '../../core/units.ts';
 import type { ActivationStart } from '../../engine/activation/engine-options.ts';
 import type { EraLayout } from '../../engine/backup/era-table.ts';
 import type { LegSyncState } from '../../engine/changes/change-rules.ts';
+import type { ReadPages } from '../../engine/checksums/sum-cache.ts';
 import type { SumLayout } from '../../engine/checksums/sum-layout.ts';
 import type { MirrorEvent, PersistentState } from '../../engine/effect.ts';
 import type { BytesRequest, CheckRequest } from '../../engine/input.ts';
@@ -53,6 +54,8 @@ export interface SumsStart {
   readonly words: Int32Array;
   /** See `ResumedSums`. The next table takes over the tentative sums of its predecessor instead. */
   readonly tentative?: ByteRanges | undefined;
+  /** See `ResumedSums.readPartialPages`. */
+  readonly pages?: ReadPages | undefined;
 }
 
 /** The eras (engine/backup/era-table.ts), and their file; null if the mirror is read-only. */

@@ -142,7 +142,8 @@ export function optionsOfActivation(
     }
   }
   syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
-  const damage = addUnheard(holdDiffering(start, view), start, sums ? unsettled.ranges : NO_BYTES);
+  const tentativeSums = sums?.findSummed(unsettled.ranges) ?? NO_BYTES;
+  const damage = addUnheard(holdDiffering(start, view), start, tentativeSums);
   // A deactivation during the recovery has left the written blocks out of the tentative bytes.
   for (const range of withoutBytes([between(0, geometry.sizeBytes)], open))
     unsettled.addWritten(range);

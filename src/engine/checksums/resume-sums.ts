@@ -8,15 +8,25 @@
  *   the mirror was not deactivated                             those of marked regions are tentative
  */
 
-import { type ByteRange, type ByteRanges, joinRanges, NO_BYTES } from '../../core/byte-ranges.ts';
+import {
+  type ByteRange,
+  type ByteRanges,
+  joinRanges,
+  NO_BYTES,
+  unitsOf,
+} from '../../core/byte-ranges.ts';
+import { attempt } from '../../core/errors.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import type { SideHeader, SumsHeader } from '../../schema/sums-header.ts';
 import { type ActivationPlan, isOtherLog, type PlanInput } from '../activation/activation-plan.ts';
 import { DiskLog } from '../log/disk-log.ts';
+import type { ReadPages } from './sum-cache.ts';
 import type { SumDirectory } from './sum-directory.ts';
 import { hasTooManyPages } from './sum-layout.ts';
 
 const OLDER_COPY = 'they are an older copy';
+/** Limits the reads of an activation. A record of damage could not list the blocks of more pages either. */
+const PARTIAL_PAGES_MAX = 1024;
 
 export type SumsFacts = Pick<PlanInput, 'definition' | 'stateFile' | 'log' | 'source'>;
 
@@ -37,6 +47,11 @@ export interface ResumedSums {
   readonly directory: SumDirectory;
   /** In these bytes, the sums of marked regions are tentative (sum-table.ts). */
   readonly tentative: ByteRanges;
+  /**
+   * Reads the pages of marked regions in which only some blocks have a tentative sum. The engine must know
+   * these blocks from its start, because a leg that is away is unheard only in them (trust/trust.ts).
+   */
+  readPartialPages(): ReadPages;
 }
 
 export type SumsPlan = Pick<ActivationPlan, 'geometry' | 'area' | 'stateFile' | 'syncIntent'>;
@@ -57,10 +72,30 @@ export function resumeSums(
   if (typeof directory === 'string') return directory;
   const whole = [{ offset: 0, length: facts.definition.sizeBytes }];
   const tentative = header.isOpen ? whole : (facts.stateFile?.hints ?? NO_BYTES);
+  if (tentative.length > 0 && plan.syncIntent !== 'nosync') {
+    return { directory, tentative, readPartialPages: () => readPartial(stored, directory, plan) };
+  }
   // Without a recovery, as with one leg, nothing would confirm them.
-  if (tentative.length === 0 || plan.syncIntent !== 'nosync') return { directory, tentative };
-  discardMarked(directory, plan);
-  return { directory, tentative: NO_BYTES };
+  if (tentative.length > 0) discardMarked(directory, plan);
+  return { directory, tentative: NO_BYTES, readPartialPages: () => new Map() };
+}
+
+function readPartial(stored: StoredSums, directory: SumDirectory, plan: SumsPlan): ReadPages {
+  const { pageBytes } = directory.layout;
+  const partial = new Set<number>();
+  for (const range of markedRanges(plan)) {
+    for (const { offset } of unitsOf(range, pageBytes)) {
+      const page = Math.floor(offset / pageBytes);
+      if (partial.size < PARTIAL_PAGES_MAX && directory.isPartial(page)) partial.add(page);
+    }
+  }
+  const pages = new Map<number, Int32Array>();
+  for (const page of partial) {
+    // A page that cannot be read must not prevent the activation.
+    const sums = attempt(() => directory.readPage(page, stored.read));
+    if (sums.ok && sums.value !== null) pages.set(page, sums.value);
+  }
+  return pages;
 }
 
 /** Returns the reason if the sums cannot be kept. */

@@ -22,6 +22,9 @@ import { blocksIn, pageCountOf, placeOfPage, rangeOfPage, SUM_BYTES } from './su
 /** The share of the pages that is evicted together. */
 const EVICTED_SHARE = 1 / 16;
 
+/** The sums of pages that the activation has read and verified, by their numbers. */
+export type ReadPages = ReadonlyMap<number, Int32Array>;
+
 export class SumPage {
   readonly sums: Int32Array;
   /** The number of sums that are known. */
@@ -115,6 +118,16 @@ export class SumCache {
     arrived();
   }
 
+  /** Call it before anything else is loaded. */
+  preload(pages: ReadPages): void {
+    for (const [index, sums] of pages) {
+      const page = new SumPage(sums.length);
+      this.#pages.set(index, page);
+      this.#wasLoaded[index] = 1;
+      this.#takeContent(index, page, bytesOf(sums));
+    }
+  }
+
   /** Brings a page that is not stored into memory, without waiting for an eviction. */
   create(index: number): void {
     if (!this.#pages.has(index)) this.#add(index);
@@ -204,7 +217,7 @@ export class SumCache {
   /** An entry without a hash was only counted, so the file may have a page that was given up. */
   #acceptsTorn(index: number, page: SumPage): boolean {
     const { directory } = this;
-    if (page.isReloaded || directory.hashOf(index) === 0) return false;
+    if (page.isReloaded || directory.isOnlyCounted(index)) return false;
     return this.hasOnlyTentativeSums(rangeOfPage(directory.layout, index));
   }
 

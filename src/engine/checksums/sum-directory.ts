@@ -78,6 +78,17 @@ export class SumDirectory {
     return known === BLANK ? blocksIn(this.layout, rangeOfPage(this.layout, page)) : known;
   }
 
+  /** True if the page has sums for only some of its blocks. */
+  isPartial(page: number): boolean {
+    const known = this.knownIn(page);
+    return known > 0 && known < blocksIn(this.layout, rangeOfPage(this.layout, page));
+  }
+
+  /** True if the sums of the page were counted but never written, so that a crash has lost them. */
+  isOnlyCounted(page: number): boolean {
+    return this.isStored(page) && this.hashOf(page) === 0;
+  }
+
   hashOf(page: number): number {
     return this.words[wordOf(page) + 1] as number;
   }
@@ -128,12 +139,12 @@ export class SumDirectory {
     }
     const keptBytes = Math.min(sizeBytes, this.layout.sizeBytes) % this.layout.pageBytes;
     const kept = Math.floor(keptBytes / this.layout.blockBytes);
-    if (kept > 0) next.#rewrite(common, this.#readPage(common, read)?.subarray(0, kept));
+    if (kept > 0) next.#rewrite(common, this.readPage(common, read)?.subarray(0, kept));
     return next;
   }
 
   /** Null if its sums are unknown. */
-  #readPage(page: number, read: (range: ByteRange) => Uint8Array): Int32Array | null {
+  readPage(page: number, read: (range: ByteRange) => Uint8Array): Int32Array | null {
     const sums = new Int32Array(blocksIn(this.layout, rangeOfPage(this.layout, page)));
     if (!this.isStored(page)) return this.isBlank(page) ? sums.fill(ZERO_SUM) : null;
     bytesOf(sums).set(read({ offset: placeOfPage(this.layout, page), length: sums.byteLength }));

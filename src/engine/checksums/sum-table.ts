@@ -10,7 +10,7 @@
  * Ranges are whole blocks, unless a method says otherwise.
  */
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
-import { commonBytes, endOf, NO_BYTES, unitsOf } from '../../core/byte-ranges.ts';
+import { between, commonBytes, endOf, NO_BYTES, unitsOf } from '../../core/byte-ranges.ts';
 import { failInvariant } from '../../core/invariant.ts';
 import { type Sum, type Sums, UNKNOWN_SUM, ZERO_SUM } from '../../core/sums.ts';
 import { SumCache, type SumPage } from './sum-cache.ts';
@@ -80,6 +80,36 @@ export class SumTable {
       if (sums.some((sum) => sum !== ZERO_SUM && sum !== UNKNOWN_SUM)) return part;
     }
     return null;
+  }
+
+  /**
+   * The parts of `ranges`, any bytes, that may have a sum. Reads nothing, so a page that is not loaded counts
+   * as a whole if it has any.
+   */
+  findSummed(ranges: ByteRanges): ByteRanges {
+    const summed: ByteRange[] = [];
+    for (const range of ranges) {
+      for (const part of unitsOf(range, this.layout.pageBytes)) {
+        for (const found of this.#summedIn(part)) {
+          const last = summed.at(-1);
+          if (last === undefined || endOf(last) < found.offset) summed.push(found);
+          else summed[summed.length - 1] = between(last.offset, endOf(found));
+        }
+      }
+    }
+    return summed;
+  }
+
+  /** `part` lies in one page. */
+  #summedIn(part: ByteRange): ByteRanges {
+    const { directory } = this.cache;
+    const index = this.#pageOf(part.offset);
+    const page = this.cache.find(index);
+    if (directory.knownIn(index) === 0) return NO_BYTES;
+    if (page === null) return directory.isOnlyCounted(index) ? NO_BYTES : [part];
+    if (!directory.isPartial(index)) return [part];
+    const blocks = [...unitsOf(part, this.layout.blockBytes)];
+    return blocks.filter(({ offset }) => page.sums[this.#blockOf(offset)] !== UNKNOWN_SUM);
   }
 
   /** The range is loaded. Blocks with `lost` bytes have no sum. */
@@ -207,7 +237,7 @@ export class SumTable {
 
   /** The index of the block of `offset` within its page. */
   #blockOf(offset: number): number {
-    return (offset % this.layout.pageBytes) / this.layout.blockBytes;
+    return Math.floor((offset % this.layout.pageBytes) / this.layout.blockBytes);
   }
 
   #pagesOf(range: ByteRange): number[] {

@@ -93,6 +93,7 @@ export class FreeSpace {
     if (this.#hasDamage(unit) || !regions.every((region) => this.#isAtRest(region))) return;
     // Any leg may take over now, with other bytes than the primary has.
     sums?.forget(unit);
+    sums?.makeDue(unit);
     eras?.noteWrite(unit);
     for (const region of regions) trust.excuse(region, lateIn(region));
   }

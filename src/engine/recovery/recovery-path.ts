@@ -381,6 +381,9 @@ export class RecoveryPath {
     // A target that has failed the copy may still take over with its own bytes, if it is unconfirmed.
     const copied = without(targets, failedTargets);
     if (without(trust.witnesses(region), copied) !== maskOf(source)) return false;
+    // So may one that loses the copy with its cache. Free space needs no sum that it would then fail.
+    const unconfirmed = intersection(copied, syncMap.unconfirmedLegs(region));
+    if (trust.differsInFreeSpace && unconfirmed !== NO_LEGS) return false;
     const doubted = damage.doubtedIn(this.#state.rangeOf(region));
     const unsure = union(legs.legsWithCacheLossSince(cacheLossesAtStart), doubted);
     return syncMap.inSyncLegs(region) === maskOf(source) && !has(unsure, source);

@@ -24,6 +24,7 @@ import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import type { LegDamage } from '../../schema/damage-record.ts';
 import { withHeld, withoutHeld, withoutUnheard, withUnheard } from '../../schema/damage-record.ts';
 import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
+import type { SumTable } from '../checksums/sum-table.ts';
 import type { PersistentState } from '../effect.ts';
 import type { LegMask } from '../leg-mask.ts';
 import {
@@ -68,7 +69,7 @@ export interface TrustStart {
 }
 
 interface Conditions extends LogTraits {
-  readonly hasSums: boolean;
+  readonly sums: Pick<SumTable, 'findSummed'> | null;
   readonly blockBytes: number;
 }
 
@@ -196,7 +197,7 @@ export class Trust {
     // and a later vote could undo what they have read. The list is then left empty.
     const present = legsOf(without(this.#map.allLegs, this.#absentLegs));
     const canVote = present.length >= VOTERS_MIN && this.#votesBelow > 0;
-    const hints = canVote || this.#conditions.hasSums ? this.#unsettled.ranges : NO_BYTES;
+    const hints = canVote || this.#conditions.sums !== null ? this.#unsettled.ranges : NO_BYTES;
     const differsInFreeSpace = this.#differsInFreeSpace || undefined;
     const damage = this.#damage.records;
     return { missing: this.staleLegs, damage, intact, hints, differsInFreeSpace };
@@ -214,7 +215,7 @@ export class Trust {
 
   unheardLegs(region: RegionIndex): LegMask {
     const outOfSync = this.#map.outOfSyncLegs(region);
-    if (!this.#conditions.hasSums || outOfSync === NO_LEGS) return NO_LEGS;
+    if (this.#conditions.sums === null || outOfSync === NO_LEGS) return NO_LEGS;
     return intersection(outOfSync, this.#damage.unheardIn(this.#geometry.rangeOf(region)));
   }
 
@@ -240,7 +241,7 @@ export class Trust {
 
   /** True if another leg may have the right version of a block, and checksums, a vote or a record can show that. */
   needsSettling(region: RegionIndex): boolean {
-    if (this.#unsettled.has(region) && this.#conditions.hasSums) return true;
+    if (this.#unsettled.has(region) && this.#conditions.sums !== null) return true;
     if (this.voters(region) !== NO_LEGS) return true;
     if (this.#damage.isEmpty || this.suppliers(region) === NO_LEGS) return false;
     const doubted = this.#damage.doubtedIn(this.#geometry.rangeOf(region));
@@ -526,9 +527,11 @@ export class Trust {
     this.#absentLegs = union(this.#absentLegs, legs);
   }
 
+  /** In a block without a sum, such as free space, nothing could prove the leg right even if it were heard. */
   #noteUnheard(leg: LegIndex, ranges: ByteRanges): void {
-    if (this.#conditions.hasSums)
-      this.#damage.change(maskOf(leg), (record) => withUnheard(record, ranges));
+    const summed = this.#conditions.sums?.findSummed(ranges) ?? NO_BYTES;
+    if (summed.length > 0)
+      this.#damage.change(maskOf(leg), (record) => withUnheard(record, summed));
   }
 
   /**

@@ -1,6 +1,5 @@
 /** Reads and writes STATE_DIR/NAME.sums, the checksums of a mirror (side-file.ts). */
 
-import type { ByteRanges } from '../../core/byte-ranges.ts';
 import { FORMATS, versioned } from '../../core/format-versions.ts';
 import type { SumsStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
@@ -61,7 +60,7 @@ export const SUMS_FILE: FileKind<SumsStart> = {
   create: (definition, isBlank) => contentOf(newDirectory(definition, isBlank)),
   resume(paths, input, plan) {
     const resumed = resumeStored(paths, input, plan);
-    return typeof resumed === 'string' ? resumed : contentOf(resumed.directory, resumed.tentative);
+    return typeof resumed === 'string' ? resumed : contentOf(resumed.directory, resumed);
   },
   resize(paths, { name, sizeBytes }) {
     const stored = readSums(paths, name);
@@ -70,12 +69,14 @@ export const SUMS_FILE: FileKind<SumsStart> = {
   },
 };
 
-function contentOf(directory: SumDirectory, tentative?: ByteRanges): FileContent<SumsStart> {
+function contentOf(directory: SumDirectory, resumed?: ResumedSums): FileContent<SumsStart> {
   const { layout, words } = directory;
+  const tentative = resumed?.tentative;
+  const pages = resumed?.readPartialPages();
   return {
     format: { schema: SUMS_SCHEMA, pageBytes: layout.pageBytes },
     takeChanges: () => ({ parts: directory.takeChanges().parts, last: directoryRange(layout) }),
-    startWith: (device) => ({ device, layout, words, tentative }),
+    startWith: (device) => ({ device, layout, words, tentative, pages }),
   };
 }
 

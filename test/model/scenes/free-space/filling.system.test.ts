@@ -1,34 +1,33 @@
 /** A leg has all data long before recovery has made the free space equal. */
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { plantBugs } from '../../bundle-program.ts';
-import { Machine } from '../../machine/machine.ts';
+import { randomBytes } from 'node:crypto';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { Inbox } from '../support/hooks.ts';
-import { reboot } from '../support/model-disk.ts';
+import { type ModelDisk, reboot } from '../support/model-disk.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
 import { serveSharedLeg } from '../support/shared-log.ts';
 import {
   bootNewMachine,
   ETCD,
   FREE_MARGIN_BYTES,
+  fileAt,
   fs,
-  PROGRAM,
   pass,
   poll,
   scratchDirectory,
-  stage,
+  until,
 } from '../support/stage.ts';
-import { contentOf, FAR, REGION_BYTES, SIZE_BYTES, UsedMirror, usedDisk } from './used-mirror.ts';
+import {
+  BLOCK,
+  contentOf,
+  FAR,
+  REGION_BYTES,
+  SIZE_BYTES,
+  UsedMirror,
+  usedDisk,
+  plantSmallPages,
+} from './used-mirror.ts';
 
-/** A discard counts only for whole pages of checksums, and these mirrors would have four. */
-const SMALL_PAGES = { text: /(?<=PAGE_BYTES\S* = \{\s*min: )[^,]+/, by: '16 * 1024' };
-const usualMachine = stage.machine;
-
-beforeAll(() => {
-  stage.machine = new Machine(plantBugs(PROGRAM, [SMALL_PAGES]));
-});
-afterAll(() => {
-  stage.machine = usualMachine;
-});
+plantSmallPages();
 beforeEach(bootNewMachine);
 
 async function formatted(flags: readonly string[] = [], legCount = 2): Promise<UsedMirror> {
@@ -104,6 +103,106 @@ describe.each([
     await primary.unplug();
     await mirror.activate();
     await mirror.expectData();
+  });
+});
+
+describe('with checksums, a disk that is late after a power failure', () => {
+  /** The second disk was added to a full mirror, whose files were then deleted, except for a few. */
+  async function afterFstrim(): Promise<UsedMirror> {
+    const mirror = await UsedMirror.on([usedDisk()], '--checksums');
+    const client = await mirror.connect();
+    await client.write(0, randomBytes(SIZE_BYTES)).finally(() => client.close());
+    await mirror.do('deactivate', 'm');
+    await mirror.activate();
+    await mirror.add(usedDisk());
+    await mirror.format();
+    return mirror;
+  }
+
+  async function startWithout(mirror: UsedMirror, late: ModelDisk): Promise<void> {
+    await reboot(...mirror.disks);
+    await late.unplug();
+    await mirror.activate();
+  }
+
+  const meanwhile: Record<string, (mirror: UsedMirror) => Promise<unknown>> = {
+    nothing: async () => {},
+    reads: (mirror) => mirror.expectData(),
+    'a restart': async (mirror) => {
+      await mirror.run('deactivate', 'm', '--yes');
+      await mirror.activate();
+    },
+    'writes and another power failure': async (mirror) => {
+      for (let round = 0; round < 10; round += 1) {
+        await mirror.write(...[0, 2, 4, 6, 8, 10].map((region) => (region + round) * REGION_BYTES));
+        await pass(1000);
+      }
+      await reboot(mirror.disks[1]);
+      await mirror.activate('--degraded', 'yes');
+    },
+    'a write to a part of a block': async (mirror) => {
+      const client = await mirror.connect();
+      await client.write(FAR + BLOCK, Buffer.alloc(512, 1)).finally(() => client.close());
+    },
+  };
+
+  test.each([
+    [0, 'nothing'],
+    [1, 'nothing'],
+    [0, 'reads'],
+    [0, 'a restart'],
+    [0, 'writes and another power failure'],
+    [0, 'a write to a part of a block'],
+  ])('is not held over free space: leg %i, after %s', async (leg, what) => {
+    const mirror = await afterFstrim();
+    await pass(20_000);
+    await startWithout(mirror, mirror.disks[leg]);
+    await meanwhile[what](mirror);
+    mirror.disks[leg].plug();
+    await mirror.expectCleanEnd();
+  });
+
+  test('is not held if the power fails as soon as the new disk counts', async () => {
+    const mirror = await afterFstrim();
+    await startWithout(mirror, mirror.disks[0]);
+    await mirror.write(FAR + REGION_BYTES);
+    mirror.disks[0].plug();
+    await mirror.expectCleanEnd();
+  });
+
+  test('is not held over free space that the new disk has lost with its cache', async () => {
+    const mirror = await afterFstrim();
+    await mirror.do('recovery', 'throttle', 'm', '128k/s');
+    // Clients keep the checksums of marked regions being stored, and need no flush for that.
+    const client = await mirror.connect();
+    const sums = fileAt(`${mirror.stateDir}/m.sums`);
+    await client.write(0, mirror.written.get(0));
+    const before = sums.writeCount;
+    await pass(3000);
+    await until('stored sums', () => sums.writeCount > before);
+    await startWithout(mirror, mirror.disks[0]);
+    await mirror.write(FAR + REGION_BYTES);
+    mirror.disks[0].plug();
+    await mirror.expectCleanEnd();
+  });
+
+  test('is held if it alone has a block that was written beside free space', async () => {
+    const mirror = await afterFstrim();
+    await pass(20_000);
+    const [old, added] = mirror.disks;
+    await reboot(old, added);
+    await old.unplug();
+    added.medium.write(Buffer.alloc(BLOCK, 1), FAR, false);
+    await mirror.activate();
+    await mirror.write(FAR + BLOCK);
+    old.plug();
+    await mirror.do('recovery', 'throttle', 'm', '100%');
+    await poll(async () => (await mirror.status()).problems).toContain('leg-held');
+    expect(
+      contentOf(old)
+        .subarray(FAR, FAR + BLOCK)
+        .equals(mirror.written.get(FAR)),
+    ).toBe(true);
   });
 });
 

@@ -1,10 +1,12 @@
 /** A new mirror of 2 MiB on disks that hold different garbage, and what a file system has written to it. */
 import { randomBytes } from 'node:crypto';
-import { expect } from 'vitest';
+import { afterAll, beforeAll, expect } from 'vitest';
+import { plantBugs } from '../../bundle-program.ts';
 import type { DiskFacts } from '../../machine/block-device.ts';
+import { Machine } from '../../machine/machine.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
-import { KIB, MIB, scratchDirectory } from '../support/stage.ts';
+import { KIB, MIB, PROGRAM, scratchDirectory, stage } from '../support/stage.ts';
 
 export const SIZE_BYTES = 2 * MIB;
 export const REGION_BYTES = 32 * KIB;
@@ -13,6 +15,19 @@ export const BLOCK = 4 * KIB;
 /** In the last regions that recovery reaches. */
 export const FAR = SIZE_BYTES - 4 * REGION_BYTES;
 
+const SMALL_PAGES = { text: /(?<=PAGE_BYTES\S* = \{\s*min: )[^,]+/, by: '16 * 1024' };
+
+/** For the tests of a file. A discard counts only for whole pages of checksums, and these mirrors would have four. */
+export function plantSmallPages(): void {
+  const usualMachine = stage.machine;
+  beforeAll(() => {
+    stage.machine = new Machine(plantBugs(PROGRAM, [SMALL_PAGES]));
+  });
+  afterAll(() => {
+    stage.machine = usualMachine;
+  });
+}
+
 export function usedDisk(facts: Partial<DiskFacts> = {}): ModelDisk {
   const disk = new ModelDisk({ sizeBytes: SIZE_BYTES + BLOCK, ...facts });
   disk.medium.write(randomBytes(SIZE_BYTES), 0, false);
@@ -20,13 +35,23 @@ export function usedDisk(facts: Partial<DiskFacts> = {}): ModelDisk {
 }
 
 export class UsedMirror extends ModelMirror {
-  readonly disks: readonly ModelDisk[];
+  disks: readonly ModelDisk[];
   /** The flushed blocks that were not discarded since, by their offsets. */
   written = new Map<number, Buffer>();
 
   /** It is active, and its recovery takes a second for each region. */
-  static async on(disks: readonly ModelDisk[], ...flags: string[]): Promise<UsedMirror> {
-    const mirror = new UsedMirror(disks);
+  static on(disks: readonly ModelDisk[], ...flags: string[]): Promise<UsedMirror> {
+    const paths = disks.map(({ path }) => path);
+    return UsedMirror.onLegs(disks, paths, ...flags);
+  }
+
+  /** `legs`: the path or URI of each disk. */
+  static async onLegs(
+    disks: readonly ModelDisk[],
+    legs: readonly string[],
+    ...flags: string[]
+  ): Promise<UsedMirror> {
+    const mirror = new UsedMirror(disks, legs);
     const sizes = ['--size', `${SIZE_BYTES}`, '--region-size', `${REGION_BYTES}`];
     await mirror.do('create', 'm', ...mirror.legs, ...sizes, '--yes', ...flags);
     await mirror.do('set', 'm', `throttle=${REGION_BYTES / KIB}k/s`, 'backups=on');
@@ -34,12 +59,14 @@ export class UsedMirror extends ModelMirror {
     return mirror;
   }
 
-  private constructor(disks: readonly ModelDisk[]) {
-    super(
-      scratchDirectory(),
-      disks.map(({ path }) => path),
-    );
+  private constructor(disks: readonly ModelDisk[], legs: readonly string[]) {
+    super(scratchDirectory(), legs);
     this.disks = disks;
+  }
+
+  async add(disk: ModelDisk): Promise<void> {
+    await this.do('leg', 'add', 'm', disk.path, '--yes');
+    this.disks = [...this.disks, disk];
   }
 
   /** As mkfs does, it discards all and writes a little. Returns when all legs have that. */
