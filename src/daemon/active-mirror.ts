@@ -264,6 +264,9 @@ export class ActiveMirror {
         const ok = await this.#activeStore.writeState(message.state);
         return this.#worker.post({ kind: 'stateWritten', ok });
       }
+      case 'markPartial':
+        await this.#activeStore.markPartial?.(message.legs);
+        return this.#worker.post({ kind: 'marked', ticket: message.ticket });
       case 'event':
         return this.#handleEvent(message);
       case 'noSpace':

@@ -72,6 +72,8 @@ export interface ActiveStore {
   writeState(state: PersistentState): Promise<boolean>;
   /** Writes the state file again as it was last written, if the store has one. */
   rewriteState?(): void;
+  /** Marks those of `legs` that have missed writes, unless their servers do that (schema/partial-leg.ts). */
+  markPartial?(legs: readonly number[]): Promise<void>;
   /** Writes the labels with the present protections, if the store has such labels. */
   renewLabels?(): Promise<void>;
   /** For a local leg. Durable before any later `writeState`. See `withOtherUse`. */

@@ -136,12 +136,22 @@ export async function locateOfflineLegs(
   return followOfflineLegs(definition, stateFile, found);
 }
 
-/** Removes the labels of legs that the mirror `uuid` no longer uses, as far as they can be written. */
-export async function eraseLabels(mirror: Legs & Pick<MirrorDefinition, 'uuid'>): Promise<void> {
+/**
+ * Removes the labels of `legs`, which their mirror no longer uses, as far as they can be written. Their
+ * paths may lead to legs that stay, so only the labels that `records` name for them are erased.
+ */
+export async function eraseLabels(
+  mirror: Legs & Pick<MirrorDefinition, 'uuid'>,
+  records: readonly (LegPlace & { readonly uuid: string })[] = [],
+): Promise<void> {
+  const leaving = records.filter((record) => mirror.legs.some((leg) => isSameLeg(leg, record)));
+  const isLeaving = (found: FoundLeg | null | undefined): boolean =>
+    found?.label?.mirror === mirror.uuid && leaving.some(({ uuid }) => uuid === found.label?.leg);
+  // To open a disk for writing makes udev probe it, so other disks are only read.
   const found = (await examineLegs(mirror)).map(foundIn);
-  const labelled = mirror.legs.filter((_, leg) => found[leg]?.label?.mirror === mirror.uuid);
+  const labelled = mirror.legs.filter((_, leg) => isLeaving(found[leg]));
   const lengthBytes = mirror.sizeBytes;
-  await Promise.all(labelled.map((leg) => openLeg({ ...leg, lengthBytes }).eraseLabel()));
+  await Promise.all(labelled.map((leg) => openLeg({ ...leg, lengthBytes }).eraseLabel(isLeaving)));
 }
 
 /** The content of a leg that the first recovery destroys. */

@@ -30,7 +30,11 @@ export interface LegFacts {
     readonly id: string;
     readonly mirror: string | null;
     readonly isNew: boolean;
-    readonly seen: { readonly mirror: string; readonly revision: number } | null;
+    readonly seen: {
+      readonly mirror: string;
+      readonly revision: number;
+      readonly primary: string;
+    } | null;
   } | null;
 }
 
@@ -47,7 +51,19 @@ export interface Leg {
   /** Empty if no header is known, or the leg cannot be read. Throws LEG_UNREACHABLE. */
   readLayouts(): Promise<readonly DataLayout[]>;
   /** Does nothing if the leg cannot be written. */
-  eraseLabel(): Promise<void>;
+  eraseLabel(isMeant: IsMeant): Promise<void>;
+}
+
+/**
+ * A path or address may lead to another leg at any time. So a label is changed only if this accepts what
+ * is found through the same descriptor or connection.
+ */
+export type IsMeant = (found: FoundLeg) => boolean;
+
+/** Accepts the file or disk that was just examined, if it still has the same leg. */
+export function isStill(examined: FoundLeg): IsMeant {
+  return ({ identity, label }) =>
+    identity === examined.identity && label?.leg === examined.label?.leg;
 }
 
 /** A leg that this process has opened (open-legs.ts). A signal ends a call to a server, but no system call. */
@@ -62,8 +78,11 @@ export interface HeldLeg {
   measure(): Promise<number>;
   /** The bytes at its end that a new mirror leaves free for the label. */
   labelReserve(): number;
-  /** Durable when it resolves. False: the leg has no place for a label. */
-  writeLabel(label: string, signal: AbortSignal): Promise<boolean>;
+  /**
+   * Durable when it resolves. False: the leg has no place for a label, or its server has another leg now.
+   * A local leg needs no `isMeant`, because it is written through the descriptor on which it was recognized.
+   */
+  writeLabel(label: string, signal: AbortSignal, isMeant: IsMeant): Promise<boolean>;
   /** Makes all writes that have ended durable. */
   flush(signal: AbortSignal): Promise<void>;
   /** False: the leg has no stamp, and its server may accept one connection only. */

@@ -27,7 +27,7 @@ import { flushAside } from '../io/open/side-flush.ts';
 import { readHead } from '../io/removable/disk-head.ts';
 import { codeOf, formatCause, formatErrno } from '../io/syscalls/io-error.ts';
 import { decodeLabel, type LegLabel } from '../schema/leg-label.ts';
-import type { HeldLeg, Leg, LegExtent, LegFacts } from './leg.ts';
+import type { HeldLeg, IsMeant, Leg, LegExtent, LegFacts } from './leg.ts';
 import { type DataLayout, readLayouts } from './sources/data-layout.ts';
 
 export class LocalLeg implements Leg {
@@ -77,11 +77,12 @@ export class LocalLeg implements Leg {
     return layouts instanceof MirrorError ? [] : layouts;
   }
 
-  async eraseLabel(): Promise<void> {
+  async eraseLabel(isMeant: IsMeant): Promise<void> {
     if (!(await acceptsWrites(this.#extent.path))) return;
-    const erased = peekDevice(this.#extent.path, 'r+', (device) =>
-      eraseLabel({ ...this.#extent, ...device }),
-    );
+    const erased = peekDevice(this.#extent.path, 'r+', (device) => {
+      const range = { ...this.#extent, ...device };
+      return isMeant(recognizeDevice(range)) ? eraseLabel(range) : null;
+    });
     await erased?.catch((error: NodeJS.ErrnoException) => {
       if (error.errno === undefined) throw error;
     });

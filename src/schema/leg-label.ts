@@ -45,6 +45,8 @@ export interface LegLabel extends Lineage {
   readonly medium: string | null;
   /** A digit for each of `legs`: 1 if it was in sync in this generation. Absent in version 1. */
   readonly inSync?: string | undefined;
+  /** In a label without `inSync`: 1 if the leg is partial (partial-leg.ts). Earlier releases ignore it. */
+  readonly partial?: number | undefined;
   /** Names from settings/protections.ts, separated by blanks. Absent in version 1. */
   readonly protections?: string | undefined;
 }
@@ -72,6 +74,7 @@ const details = {
   activation: withDefault(text, ''),
   medium: withDefault(nullable(text), null),
   inSync: optional(text),
+  partial: optional(count),
   protections: optional(converted(text, (names) => names.trim())),
 };
 
@@ -95,7 +98,7 @@ function harmlessName(name: string): string {
 
 /** A label without `protections` has version 1, which the leg servers of all releases accept. */
 export function encodeLabel(label: LegLabel): string {
-  const { generation, activation, ancestors, inSync, protections, ...rest } = label;
+  const { generation, activation, ancestors, inSync, partial, protections, ...rest } = label;
   const list = ancestors
     .slice(0, ANCESTORS_MAX)
     .map((one) => `${one.activation}/${one.generation} `.padEnd(ANCESTOR_WIDTH))
@@ -103,7 +106,7 @@ export function encodeLabel(label: LegLabel): string {
     .padEnd(ANCESTORS_MAX * ANCESTOR_WIDTH);
   const isFirst = protections === undefined;
   const added = isFirst ? {} : { inSync, protections: protections.padEnd(PROTECTIONS_WIDTH) };
-  const json = JSON.stringify({ activation, ...rest, ancestors: list, ...added });
+  const json = JSON.stringify({ activation, ...rest, ancestors: list, ...added, partial });
   return `${isFirst ? VERSION_1 : FORMATS.label.schema} ${`${generation}`.padStart(GENERATION_WIDTH)} ${json}`;
 }
 

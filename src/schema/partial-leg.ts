@@ -9,8 +9,19 @@
 import type { LegLabel } from './leg-label.ts';
 import type { StoredIncident } from './trouble-record.ts';
 
-export function isPartial({ inSync, legs, leg }: LegLabel): boolean {
-  return inSync?.[legs.indexOf(leg)] === '0';
+export function isPartial({ inSync, partial, legs, leg }: LegLabel): boolean {
+  return partial === 1 || inSync?.[legs.indexOf(leg)] === '0';
+}
+
+/**
+ * The label with the mark. It keeps its generation, which says what the leg had before. A label without
+ * `inSync` gets none, because that is how all releases know a leg of a mirror in etcd.
+ */
+export function withPartialMark(label: LegLabel): LegLabel {
+  const { inSync, legs, leg } = label;
+  if (inSync === undefined) return { ...label, partial: 1 };
+  const digits = legs.map((one, index) => (one === leg ? '0' : (inSync[index] ?? '0')));
+  return { ...label, inSync: digits.join('') };
 }
 
 /** For a list of legs, and for the question before such a leg becomes the source. */

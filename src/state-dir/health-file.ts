@@ -17,6 +17,7 @@ import {
 } from '../schema/backup-record.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { type HealthRecord, healthRecord, NO_HEALTH_RECORD } from '../schema/health-record.ts';
+import { PARTIAL, partialSourceIncident } from '../schema/partial-leg.ts';
 import { findProtections } from '../schema/settings/protections.ts';
 import type { SettingPair } from '../schema/settings/setting-rules.ts';
 import { stepsWithPresentName, withPresentName } from '../schema/status/advice-step.ts';
@@ -206,6 +207,12 @@ export class TroubleFile extends FileOrMemory<TroubleRecord> {
   findProtections(settings: readonly SettingPair[], definition: MirrorDefinition): string[] {
     const isRollingBack = findRollback(this.paths, this.name) !== null;
     return findProtections(settings, definition, this.read().incidents, isRollingBack);
+  }
+
+  /** The administrator has made the partial leg at `path` the source. */
+  recordPartialSource(path: string): void {
+    const others = this.read().incidents.filter((incident) => incident.path !== PARTIAL);
+    this.update({ incidents: [...others, partialSourceIncident(path, new Date().toISOString())] });
   }
 
   /** The administrator knows of the trouble. Throws STATE_WRITE_FAILED. */

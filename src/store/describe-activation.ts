@@ -3,6 +3,7 @@
 import type { MirrorError } from '../core/errors.ts';
 import { type ActivationPlan, describePlan } from '../engine/activation/activation-plan.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
+import { describePartial } from '../schema/partial-leg.ts';
 
 /** Returns the lines to print. `missing`: for each leg that is left out, the reason. */
 export function describeActivation(
@@ -18,6 +19,9 @@ export function describeActivation(
       : '';
   return [
     ...(plan.overruled ?? []).map((text) => `${definition.name}: ${text}`),
+    ...(isReadOnly && plan.isSourcePartial
+      ? [`${definition.name}: ${describePartial(plan.sourcePath)}`]
+      : []),
     `${describePlan({ definition }, plan, isReadOnly, hasSums)}${suffix}`,
     ...[...missing.values()].map(({ message }) => `${definition.name}: degraded: ${message}`),
   ];

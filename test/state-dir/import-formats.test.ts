@@ -11,7 +11,7 @@ import { compareHeads, HEAD_PIECE_BYTES } from '../../src/schema/stamp-notes.ts'
 import { readCheckFile } from '../../src/state-dir/check-file.ts';
 import { TROUBLE } from '../../src/state-dir/health-file.ts';
 import { readStateFile } from '../../src/state-dir/state-file.ts';
-import { labelLeg } from '../../src/store/files/state-and-labels.ts';
+import { labelLeg } from '../../src/store/files/label-leg.ts';
 
 const stateDir = path.join(import.meta.dirname, '../../fixtures/import');
 const label = decodeLabel(fs.readFileSync(path.join(stateDir, 'label-2'), 'utf8'));
@@ -30,7 +30,7 @@ test('the stored label, report and incidents are read', () => {
 test('a server that refuses version 2 gets a label of version 1', async () => {
   const writeLabel = async (text) =>
     text.startsWith('mirrorctl-leg/1 ') || Promise.reject(new Error('EIO'));
-  expect(await labelLeg({ writeLabel }, label)).toBe(true);
+  expect(await labelLeg({ writeLabel }, {}, label)).toBe(true);
 });
 
 test.each([undefined, 'on.any=reboot'])('a label with the protections %s sets nothing', (names) => {

@@ -9,6 +9,8 @@
  *
  * So a label is never newer than the announced generation, nor older than the recorded one. If it is, etcd or
  * the leg was set back.
+ *
+ * The server also marks the leg as partial, before the first write that it gets while the log calls it behind.
  */
 
 import { storedSectorSize } from '../../core/sector-size.ts';
@@ -20,6 +22,7 @@ import {
 } from '../../engine/identity/judge-leg.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { ancestorsAfter, type Lineage, NO_LINEAGE } from '../../schema/lineage.ts';
+import { isPartial } from '../../schema/partial-leg.ts';
 import type { StoredTable } from './log-view.ts';
 import { mirrorOf } from './owner-name.ts';
 import { type Answer, find, type KeyRange, key, type Put } from './transaction.ts';
@@ -135,6 +138,7 @@ export function sharedLabel(
   leg: string,
   { generation, activation, ancestors }: Lineage,
   medium: string | null,
+  isMarked: boolean,
 ): LegLabel {
   const {
     uuid: mirror,
@@ -146,7 +150,7 @@ export function sharedLabel(
   const sizes = { sizeBytes, regionSizeBytes, ...storedSectorSize(sectorBytes) };
   const { legs } = table;
   const lineage = { generation, activation, ancestors };
-  return { mirror, name, ...sizes, leg, legs, medium, ...lineage };
+  return { mirror, name, ...sizes, leg, legs, medium, ...lineage, partial: Number(isMarked) };
 }
 
 /** The generations of a leg from the moment at which its server has accepted it. */
@@ -159,6 +163,11 @@ export class LegGenerations {
   /** When the last label was begun; null: none yet. */
   #beganAt: number | null = null;
   #isUsed = false;
+  #isBehind = false;
+  #isPartial: boolean;
+  /** What the last label that was begun says of that. */
+  #isMarked: boolean;
+  #isMarking = false;
 
   /** `activation`: see `nameActivation`. The caller commits `put` before it takes a label. */
   constructor(
@@ -173,6 +182,8 @@ export class LegGenerations {
     this.#leg = leg;
     this.#table = table;
     this.#written = label?.leg === leg ? label.generation : null;
+    this.#isPartial = label !== null && isPartial(label);
+    this.#isMarked = this.#isPartial;
     this.#record = {
       mirror: mirrorOf(table),
       activation,
@@ -204,18 +215,38 @@ export class LegGenerations {
     this.#isUsed = true;
   }
 
+  get isPartial(): boolean {
+    return this.#isPartial;
+  }
+
+  /** By the log, the leg lacks acknowledged writes, or it has all. */
+  noteBehind(isBehind: boolean): void {
+    this.#isBehind = isBehind;
+    this.#isPartial &&= isBehind;
+  }
+
+  /** A node wants to write to the leg. True if that must wait for the label with the mark. */
+  awaitsMark(): boolean {
+    this.#isPartial ||= this.#isBehind;
+    return this.#isPartial && (!this.#isMarked || this.#isMarking);
+  }
+
   /** The next label to write; null if none is due. The caller makes it durable, then calls `labelEnded`. */
   takeLabel(now: number): LegLabel | null {
     const isDue = this.#beganAt === null || (this.#isUsed && now - this.#beganAt >= GENERATION_MS);
-    if (!isDue || this.#isWriting || this.#written === this.#record.generation) return null;
+    const isNew = isDue && this.#written !== this.#record.generation;
+    if (this.#isWriting || (!isNew && this.#isMarked === this.#isPartial)) return null;
+    this.#isMarking = this.#isPartial && !this.#isMarked;
+    this.#isMarked = this.#isPartial;
     this.#isWriting = true;
     this.#beganAt = now;
     this.#isUsed = false;
-    return sharedLabel(this.#table, this.#leg, this.#record, this.#record.identity);
+    return sharedLabel(this.#table, this.#leg, this.#record, this.#record.identity, this.#isMarked);
   }
 
   labelEnded(isWritten: boolean): void {
     this.#isWriting = false;
+    this.#isMarking = false;
     if (isWritten) this.#written = this.#record.generation;
   }
 

@@ -237,7 +237,8 @@ export class NodeFence {
 
   get #pollKeys(): KeyRange[] {
     const { leg } = this.#options;
-    return [all('sess/'), all('seq/'), key('table'), key('primary'), ...proofKeys(leg)];
+    const nodes = [all('sess/'), all('seq/')];
+    return [...nodes, key('table'), ...proofKeys(leg), ...behindKeys(leg)];
   }
 
   get #pollInterval(): number {
@@ -267,6 +268,7 @@ export class NodeFence {
     if (!generations.learn(snapshot, table)) return false;
     const stored: StoredPrimary = JSON.parse(primary.value);
     this.#learnNodes(snapshot, primary, stored.leg === leg);
+    generations.noteBehind(isBehind(snapshot, leg));
     this.#isCutOff = false;
     while (!this.#isCutOff) yield null;
     const readsAgain = earlier !== null || this.isSlow(beganAt);
@@ -340,6 +342,23 @@ export class NodeFence {
     const compares = ['table', labelKey(leg).key].map((name) => isAsIn(snapshot, name));
     return (yield* ask({ compares, puts: [generations.put] })).isCommitted ? generations : null;
   }
+}
+
+const lackPrefixes = (leg: string): string[] => [`lacks/${leg}/`, `debt/${leg}/`];
+
+/** The keys that `isBehind` needs. */
+export const behindKeys = (leg: string): KeyRange[] => [
+  key('primary'),
+  ...lackPrefixes(leg).map(all),
+];
+
+/** True if the leg lacks acknowledged writes, or may. */
+export function isBehind(snapshot: Answer, leg: string): boolean {
+  const primary: StoredPrimary | null = JSON.parse(find(snapshot, 'primary')?.value ?? 'null');
+  if (primary?.leg === leg) return false;
+  return (
+    primary === null || lackPrefixes(leg).some((prefix) => findAll(snapshot, prefix).length > 0)
+  );
 }
 
 /** The versions of the keys that decide whom a leg serves. */

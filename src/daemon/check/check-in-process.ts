@@ -43,6 +43,7 @@ export interface CheckedMirror extends Pick<EngineStart, 'sums' | 'io' | 'readOn
   /** These three are as in an `ActiveStore`. */
   begin?(state: PersistentState): Promise<void>;
   writeState(state: PersistentState): Promise<boolean>;
+  markPartial?(legs: readonly number[]): Promise<void>;
   recordEnd?(online: readonly number[]): Promise<void>;
   report?(notice: Notice): void;
 }
@@ -181,6 +182,9 @@ class CheckRun {
         const ok = await this.#mirror.writeState(message.state);
         return this.#worker.post({ kind: 'stateWritten', ok });
       }
+      case 'markPartial':
+        await this.#mirror.markPartial?.(message.legs);
+        return this.#worker.post({ kind: 'marked', ticket: message.ticket });
       case 'event':
         return this.#handleEvent(message.event, message.failure);
       case 'lineChanged': {

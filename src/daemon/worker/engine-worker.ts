@@ -153,7 +153,10 @@ class EngineWorker {
       start,
       {
         ...{ backend: timed, failures, retry },
-        writeState: (state) => this.#post({ kind: 'writeState', state }),
+        writeState: (state) => {
+          this.#post({ kind: 'writeState', state });
+          this.#legs.markOnline(state.missing);
+        },
       },
       this.#engineContext(sums, changes),
     );
@@ -242,6 +245,9 @@ class EngineWorker {
         break;
       case 'stateWritten':
         runner.feed({ kind: 'stateWritten', outcome: message.ok ? 'ok' : 'failed' });
+        break;
+      case 'marked':
+        this.#legs.handleMarked(message.ticket);
         break;
       case 'suspend':
         this.#drainId = message.id;
@@ -360,7 +366,8 @@ class EngineWorker {
   readonly #actions: Record<LifecycleAction, () => void> = {
     reportResumed: () => {
       const { persistentState: state, logHasFailed } = this.#table.engine;
-      this.#post({ kind: 'resumed', state, logWritten: !logHasFailed });
+      const { online } = findSyncState(this.#table.engine);
+      this.#post({ kind: 'resumed', state, logWritten: !logHasFailed, online });
     },
     reportLogFailure: () => {
       const { log } = this.#table.definition;

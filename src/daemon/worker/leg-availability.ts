@@ -10,7 +10,7 @@
 import { DISK_AWAY_MS_MAX, OUTAGE_MS_MAX } from '../../core/time-limits.ts';
 import { type LegIndex, legIndex } from '../../core/units.ts';
 import type { Engine } from '../../engine/engine.ts';
-import { has, legsOf } from '../../engine/leg-mask.ts';
+import { has, intersection, type LegMask, legsOf } from '../../engine/leg-mask.ts';
 import type { Lifecycle } from '../../engine/lifecycle.ts';
 import { END_OF_DEVICE } from '../../io/backend.ts';
 import { fileSystemBelow } from '../../io/identity/device-identity.ts';
@@ -47,6 +47,9 @@ export class LegAvailability {
   readonly #host: LegsHost;
   readonly #isTimeoutGiven: boolean;
   readonly #hasFaults: boolean;
+  /** By the ticket of a `markPartial`: what follows it. */
+  readonly #afterMarks = new Map<number, () => void>();
+  #lastTicket = 0;
 
   constructor(path: DataPath, { timeoutMs, isTimeoutGiven, faults }: IoOptions, host: LegsHost) {
     this.#isTimeoutGiven = isTimeoutGiven === true;
@@ -61,8 +64,10 @@ export class LegAvailability {
     this.disks = new RemovableLegs(this.timed, path.payloadPool, cacheLost);
     this.remoteLegs = new RemoteLegs(this.timed, path, {
       cacheLost,
-      reconnected: (leg, afterMs, connection) =>
-        host.post({ kind: 'reconnected', leg, afterMs, connection }),
+      reconnected: (leg, afterMs, connection) => {
+        host.post({ kind: 'reconnected', leg, afterMs, connection });
+        if (this.#hasEngine) this.markOnline(host.table().engine.state.trust.staleLegs);
+      },
     });
   }
 
@@ -257,9 +262,48 @@ export class LegAvailability {
   #feedState(leg: LegIndex, isOnline: boolean): void {
     if (!this.#hasEngine) return;
     const { runner } = this.#host.table();
+    if (isOnline) {
+      this.#bringOnline(leg);
+      return;
+    }
     const isLate = this.timed.isFenced(leg);
-    if (!isOnline) runner.handleLegFailure(leg);
-    runner.feed(isOnline ? { kind: 'legOnline', leg } : { kind: 'legOffline', leg, isLate });
+    runner.handleLegFailure(leg);
+    runner.feed({ kind: 'legOffline', leg, isLate });
+  }
+
+  /** Clients write to a leg as soon as it is online, so one that is behind is marked first. */
+  #bringOnline(leg: LegIndex): void {
+    const { engine, runner, keeper, legs, definition } = this.#host.table();
+    const { syncMap, trust } = engine.state;
+    const catchesUp = has(trust.staleLegs, leg) && !has(syncMap.onlineLegs, leg);
+    // With a log in etcd, the server of the leg marks it.
+    if (!catchesUp || keeper.abandonsEngines) {
+      runner.feed({ kind: 'legOnline', leg });
+      return;
+    }
+    const [fd, offset] = [legs[leg]?.fd, definition.legs[leg]?.offsetBytes];
+    this.#afterMarks.set(this.#askForMarks([leg]), () => {
+      const marked = this.findLeg(fd, offset);
+      if (marked === undefined || !this.#hasEngine || this.timed.refusal(marked) !== null) return;
+      this.#host.table().runner.feed({ kind: 'legOnline', leg: marked });
+    });
+  }
+
+  /** Marks those of the legs that have missed writes and stay online. Nothing waits for that. */
+  markOnline(missing: LegMask): void {
+    const legs = legsOf(intersection(missing, this.#host.table().engine.state.syncMap.onlineLegs));
+    if (legs.length > 0) this.#askForMarks(legs);
+  }
+
+  #askForMarks(legs: readonly LegIndex[]): number {
+    this.#lastTicket += 1;
+    this.#host.post({ kind: 'markPartial', ticket: this.#lastTicket, legs });
+    return this.#lastTicket;
+  }
+
+  handleMarked(ticket: number): void {
+    this.#afterMarks.get(ticket)?.();
+    this.#afterMarks.delete(ticket);
   }
 
   handleShortLeg(leg: LegIndex): void {

@@ -17,6 +17,8 @@
  *                                  ◀── commandDone, logCopied, regionRead
  *                                  ◀── writeState     before the engine acknowledges a write
  *   stateWritten                   ──▶
+ *                                  ◀── markPartial    for legs that are behind, and get writes
+ *   marked                         ──▶
  *   stop                           ──▶
  *                                  ◀── stopped
  *
@@ -176,6 +178,8 @@ export type ToWorker =
   | { readonly kind: 'copyLog'; readonly id: number }
   | { readonly kind: 'readRegion'; readonly id: number; readonly region: number }
   | { readonly kind: 'stateWritten'; readonly ok: boolean }
+  /** The marks of the `markPartial` with this `ticket` are written, or have failed. */
+  | { readonly kind: 'marked'; readonly ticket: number }
   /** Queue new requests and finish those in flight. */
   | { readonly kind: 'suspend'; readonly id: number }
   | { readonly kind: 'load'; readonly table: TableLoad }
@@ -207,7 +211,12 @@ export type FromWorker =
    * The log on disk agrees with the engine; `state` must now be written. After a `load` the log may
    * have failed (`logWritten` is false), and `state` says so.
    */
-  | { readonly kind: 'resumed'; readonly state: PersistentState; readonly logWritten: boolean }
+  | {
+      readonly kind: 'resumed';
+      readonly state: PersistentState;
+      readonly logWritten: boolean;
+      readonly online: readonly LegIndex[];
+    }
   /**
    * No requests are in flight. Null if a check runs or requests take too long; then the mirror
    * continues to serve.
@@ -231,6 +240,7 @@ export type FromWorker =
   /** The content of the log, including its header. */
   | { readonly kind: 'logCopied'; readonly id: number; readonly image: Uint8Array }
   | { readonly kind: 'writeState'; readonly state: PersistentState }
+  | { readonly kind: 'markPartial'; readonly ticket: number; readonly legs: readonly LegIndex[] }
   | {
       readonly kind: 'event';
       readonly event: MirrorEvent;

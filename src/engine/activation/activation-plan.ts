@@ -26,6 +26,7 @@ import {
   withUnreadable,
 } from '../../schema/damage-record.ts';
 import { formatPlace, type MirrorDefinition, type SyncIntent } from '../../schema/definition.ts';
+import { describePartial, isPartial } from '../../schema/partial-leg.ts';
 import { isUnfilled, type LegRecord, type StateFile } from '../../schema/recorded-state.ts';
 import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
 import type { FoundLeg, LegJudgement } from '../identity/judge-leg.ts';
@@ -55,6 +56,8 @@ export interface ActivationPlan {
   readonly isNamed: boolean;
   /** What newer labels say against the state directory, which the named source overrules. */
   readonly overruled?: readonly string[];
+  /** The named source mixes old and new blocks (schema/partial-leg.ts). */
+  readonly isSourcePartial?: boolean;
   readonly sourcePath: string;
   /** The number of this activation. */
   readonly session: number;
@@ -135,6 +138,7 @@ export function planActivation(input: PlanInput): ActivationPlan {
     primary,
     isNamed: source !== null,
     overruled: legs.outdated,
+    isSourcePartial: isSourcePartial(input, legs),
     sourcePath: definition.legs[primary]?.path ?? '',
     session: (stateFile?.session ?? 0) + 1,
     stateFile,
@@ -434,6 +438,13 @@ export function outdatedError(
   return new MirrorError('LEG_CHANGED', message, { mirror: name }, [again, ...others]);
 }
 
+/** The state file outranks the mark, which stays if the next label cannot be written. */
+function isSourcePartial({ source, found }: PlanInput, legs: RecognizedLegs): boolean {
+  const label = source === null ? null : found[source]?.label;
+  if (source === null || !label || !isPartial(label)) return false;
+  return legs.stateFile === null || legs.verdicts[source]?.kind !== 'current';
+}
+
 function chooseSource(input: PlanInput, legs: RecognizedLegs): LegIndex {
   const { source, confirmed } = input;
   if (source === null) return findPrimary(input, legs);
@@ -445,9 +456,11 @@ function chooseSource(input: PlanInput, legs: RecognizedLegs): LegIndex {
   const lack = isUnfilled(record)
     ? 'was never filled completely; copying from it would lose the data that it lacks'
     : `has missed writes since session ${missesSince}; copying from it would undo them`;
+  const mixture =
+    isSourcePartial(input, legs) && !isUnfilled(record) ? `; ${describePartial(path)}` : '';
   throw new MirrorError(
     'CONFIRMATION_NEEDED',
-    `leg ${path} ${lack}`,
+    `leg ${path} ${lack}${mixture}`,
     { leg: source, path, missesSince },
     [step('omit --source'), retry('to copy from it anyway', command`--yes`)],
   );

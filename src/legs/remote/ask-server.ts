@@ -87,8 +87,11 @@ const legReport = object({
   mirror: withDefault(nullable(text), null),
   /** The server has no record of who has used this file or disk, so only its label can tell. */
   isNew: withDefault(flag, false),
-  /** The latest revision of a shared log that the server has seen. */
-  seen: withDefault(nullable(object({ mirror: text, revision: count })), null),
+  /** The latest revision of a shared log that the server has seen, and the primary then; empty: unknown. */
+  seen: withDefault(
+    nullable(object({ mirror: text, revision: count, primary: withDefault(text, '') })),
+    null,
+  ),
   /** It answers `COMMAND_DIGEST`, and reports no holes in a truncated file. */
   hasDigests: withDefault(flag, false),
   /** See `DeviceSpace`. */
@@ -166,14 +169,15 @@ export function readOffer(uri: string): Promise<Pick<NbdClient, 'flags' | 'limit
   return withLeg(uri, async ({ flags, limits }, report) => (report ? null : { flags, limits }));
 }
 
-/** An empty label erases it. False: the server stores no labels. */
+/** An empty label erases it. False: the server stores no labels, or has another leg. */
 export function writeRemoteLabel(
   uri: string,
   label: string,
+  isMeant: (found: FoundLeg) => boolean,
   signal?: AbortSignal,
 ): Promise<boolean> {
   const write = async (client: NbdClient, report: LegReport | null) => {
-    if (report === null) return false;
+    if (report === null || !isMeant(report.found)) return false;
     await client.write(0, Buffer.from(`${label}\0`));
     return true;
   };

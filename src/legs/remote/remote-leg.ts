@@ -22,7 +22,7 @@ import { lockedError, missingDevice, tooSmallError } from '../../io/open/open-de
 import { pollUntil } from '../../io/timers.ts';
 import type { DiskName } from '../../schema/health-record.ts';
 import { formatNbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
-import type { HeldLeg, Leg, LegExtent, LegFacts } from '../leg.ts';
+import type { HeldLeg, IsMeant, Leg, LegExtent, LegFacts } from '../leg.ts';
 import type { DataLayout } from '../sources/data-layout.ts';
 import {
   copySamples,
@@ -72,8 +72,8 @@ export class RemoteLeg implements Leg {
     return readRemoteLayouts(this.#extent.path);
   }
 
-  async eraseLabel(): Promise<void> {
-    await writeRemoteLabel(this.#extent.path, '').catch(expected);
+  async eraseLabel(isMeant: IsMeant): Promise<void> {
+    await writeRemoteLabel(this.#extent.path, '', isMeant).catch(expected);
   }
 }
 
@@ -108,8 +108,8 @@ export class HeldRemoteLeg implements HeldLeg {
     return 0;
   }
 
-  async writeLabel(label: string, signal: AbortSignal): Promise<boolean> {
-    return this.hasStamp && (await writeRemoteLabel(this.#device.path, label, signal));
+  async writeLabel(label: string, signal: AbortSignal, isMeant: IsMeant): Promise<boolean> {
+    return this.hasStamp && (await writeRemoteLabel(this.#device.path, label, isMeant, signal));
   }
 
   flush(signal: AbortSignal): Promise<void> {

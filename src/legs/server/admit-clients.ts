@@ -44,6 +44,8 @@ export interface OwnerGuard {
   admitsRead(owner: string): boolean;
   /** True if the owner has a session, but needs another poll of etcd. Then `retry` is called soon. */
   defers(owner: string, retry: () => void): boolean;
+  /** True if a write must wait for the label that calls the leg partial; then `retry` is called later. */
+  marksFirst(retry: () => void): boolean;
   /** Called for each request of an admitted owner. */
   noteRequest(isRead: boolean): void;
   whenKnown(owner: string): Promise<void>;
@@ -219,12 +221,13 @@ export class LegExports implements ExportSet {
     };
     const submit = (request: BlockRequest): void => {
       const isRead = request.verb === 'read';
+      const retry = (): void => (client.usesExport ? submit(request) : refuse(request));
       if (isRead ? guard.admitsRead(owner) : guard.admits(owner)) {
+        if (!READS.includes(request.verb) && guard.marksFirst(retry)) return;
         guard.noteRequest(isRead);
         this.#data.submit(request);
         return;
       }
-      const retry = (): void => (client.usesExport ? submit(request) : refuse(request));
       if (!guard.defers(owner, retry)) refuse(request);
     };
     const allocation: NbdExport['allocation'] = (offset, length, extentsMax, done) => {

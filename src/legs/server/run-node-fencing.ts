@@ -12,14 +12,19 @@ import { prefixOf } from '../../cluster/etcd/etcd-access.ts';
 import type { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
 import { LEASE_SECONDS_MIN, pollIntervalMs } from '../../cluster/rules/lease-times.ts';
 import { type LegGenerations, labelKey } from '../../cluster/rules/leg-proof.ts';
-import { NodeFence, tableIn } from '../../cluster/rules/node-fencing.ts';
+import { behindKeys, isBehind, NodeFence, tableIn } from '../../cluster/rules/node-fencing.ts';
 import { mirrorOf, mirrorOfOwner } from '../../cluster/rules/owner-name.ts';
 import type { Answer, Transaction } from '../../cluster/rules/transaction.ts';
 import { isAsIn, key, NOTHING } from '../../cluster/rules/transaction.ts';
 import { CHANGED_BY_OTHERS, describeSetBack, NO_ETCD } from '../../core/released-sentences.ts';
-import { ADMIT_MS_MAX, ADMIT_WITHOUT_ETCD_MS_MAX, ELECTION_MS } from '../../core/time-limits.ts';
+import {
+  ADMIT_MS_MAX,
+  ADMIT_WITHOUT_ETCD_MS_MAX,
+  ELECTION_MS,
+  LABEL_MS_MAX,
+} from '../../core/time-limits.ts';
 import type { FoundLeg } from '../../engine/identity/judge-leg.ts';
-import { every, sleep } from '../../io/timers.ts';
+import { every, sleep, within } from '../../io/timers.ts';
 import type { ExportRefusal } from '../../nbd/protocol/handshake.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { nameActivation } from '../../schema/lineage.ts';
@@ -85,6 +90,9 @@ export class LegGuard {
   /** Requests that wait for the next complete poll, in their order. */
   readonly #deferred: (() => void)[] = [];
   #isRetrying = false;
+  /** Writes that wait for the label with the mark, in their order. */
+  readonly #awaitingMark: (() => void)[] = [];
+  #isMarkLate = false;
 
   constructor(client: EtcdClient, options: GuardOptions, host: LegGuardHost) {
     this.#client = client;
@@ -111,6 +119,30 @@ export class LegGuard {
     this.#fence?.pollSoon();
     queueMicrotask(() => this.#run());
     return true;
+  }
+
+  /** A label that fails or hangs delays the writes only for its time limit. */
+  marksFirst(retry: () => void): boolean {
+    const generations = this.#fence?.generations ?? null;
+    if (generations === null || !generations.awaitsMark()) {
+      this.#isMarkLate = false;
+      return false;
+    }
+    if (this.#isMarkLate) return false;
+    this.#awaitingMark.push(retry);
+    if (this.#awaitingMark.length === 1) void this.#mark(generations);
+    return true;
+  }
+
+  async #mark(generations: LegGenerations): Promise<void> {
+    const write = async (): Promise<boolean> => {
+      await this.#labelWrite;
+      if (!this.#closed.signal.aborted) await this.#writeLabel(generations, performance.now());
+      return true;
+    };
+    await within(LABEL_MS_MAX, write, { ref: false });
+    this.#isMarkLate = generations.awaitsMark();
+    for (const retry of this.#awaitingMark.splice(0)) retry();
   }
 
   #retryDeferred(): void {
@@ -239,9 +271,22 @@ export class LegGuard {
     this.#retryDeferred();
     const stamp = await settle(async () => {
       await this.#labelWrite;
+      if (generations?.isPartial) await this.#askIfBehind(generations);
       if (generations !== null) await this.#writeLabel(generations, Infinity);
     });
     if (generations !== null) await this.#recordEnd(generations, stamp);
+  }
+
+  /** The leg may have caught up since the last poll. */
+  async #askIfBehind(generations: LegGenerations): Promise<void> {
+    const { leg } = this.#options;
+    const limit = AbortSignal.timeout(END_MS_MAX);
+    const snapshot = await this.#commit(
+      this.#mirror,
+      { ...NOTHING, reads: behindKeys(leg) },
+      limit,
+    );
+    if (snapshot !== null) generations.noteBehind(isBehind(snapshot, leg));
   }
 
   async #recordEnd(generations: LegGenerations, stamp: string | null): Promise<void> {

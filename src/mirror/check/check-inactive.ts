@@ -293,6 +293,7 @@ async function repair(
     plan: planStart(activeStore, check, (sums?.tentative ?? []).length > 0),
     begin: (state) => activeStore.begin(state),
     writeState: (state) => activeStore.writeState(state),
+    markPartial: async (legs) => await activeStore.markPartial?.(legs),
     recordEnd: (online) => activeStore.recordEnd(online),
     report: (what) => events.record(what),
   };

@@ -10,10 +10,12 @@ import { expected, MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { legIndex } from '../../core/units.ts';
 import { isOriginal } from '../../engine/identity/judge-leg.ts';
+import { isStill } from '../../legs/leg.ts';
 import { writeRemoteLabel } from '../../legs/remote/ask-server.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import { encodeLabel } from '../../schema/leg-label.ts';
 import { ancestorsAfter, NO_LINEAGE, nameActivation } from '../../schema/lineage.ts';
+import { isPartial } from '../../schema/partial-leg.ts';
 import { STATE_FILE_SCHEMA, type StateFile } from '../../schema/recorded-state.ts';
 import { withShared } from '../../schema/settings/setting-rules.ts';
 import { type Conversion, commandToFinish } from '../../state-dir/conversion-file.ts';
@@ -191,7 +193,7 @@ async function relabelLegs(stored: StoredMirror): Promise<void> {
     if (served === null || served.id !== log.table.legs[leg]) continue;
     const { label, identity } = served.found;
     if (label === null || served.seen?.mirror === mirrorOf(log.table)) continue;
-    const next = sharedLabel(log.table, served.id, label, identity);
-    await writeRemoteLabel(place.path, encodeLabel(next)).catch(expected);
+    const next = sharedLabel(log.table, served.id, label, identity, isPartial(label));
+    await writeRemoteLabel(place.path, encodeLabel(next), isStill(served.found)).catch(expected);
   }
 }

@@ -209,8 +209,13 @@ export class EtcdStore implements MirrorStore, SharedStore {
     if (!plan.ok) throw plan.error;
     if (nodes.some(({ alive }) => alive)) throw inUseError(this.#known.name);
     const apply: PreparedRemoval['apply'] = async (_, legs) => {
+      const { table } = (await this.#look()).log;
+      const records = definition.legs.map((leg, index) => ({
+        ...leg,
+        uuid: table.legs[index] ?? '',
+      }));
       await StoredMirror.with(this.#known, (stored) => stored.remove());
-      await eraseLabels({ ...definition, legs });
+      await eraseLabels({ ...definition, legs }, records);
     };
     return { removed: [this.#uri], forgetsPrimary: true, apply };
   }

@@ -119,7 +119,8 @@ async function refuseLostRevision(
 
 /** Tells the server which leg it has, if it knows that only from the label. */
 export async function adoptLeg(path: string, facts: ServedFacts, id: string): Promise<void> {
-  if (facts.id !== id) await writeRemoteLabel(path, ADOPT + id);
+  if (facts.id === id) return;
+  await writeRemoteLabel(path, ADOPT + id, ({ label }) => label?.leg === id);
 }
 
 /** `places`: see `locateLegs`. */

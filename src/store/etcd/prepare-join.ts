@@ -18,13 +18,14 @@ import { closeDevices } from '../../io/open/open-device.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { rememberAddresses } from '../../legs/remote/own-address.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
-import { BackupFile } from '../../state-dir/health-file.ts';
+import { describePartial, isPartial } from '../../schema/partial-leg.ts';
+import { BackupFile, TroubleFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { ActiveEtcdStore } from './active-etcd-store.ts';
 import { allowWrites, resetSharedLog } from './change-shared-mirror.ts';
-import { examineSharedLegs } from './examine-shared-legs.ts';
+import { examineSharedLegs, findServed } from './examine-shared-legs.ts';
 import { MembershipCheck } from './membership.ts';
 import { hostOf, nodeName, nodeOrigin, ownNodeIn } from './node-name.ts';
 import { predictActivation } from './plan-from-log.ts';
@@ -62,23 +63,42 @@ export async function prepareJoin(
   const rollback =
     source &&
     (await StoredMirror.with(known, (one) => new RollbackHold(paths, one).findObstacle()));
+  const partial = await findPartialSource(definition, source);
   return {
     // Otherwise the store says what it has found, and the servers are asked only once.
     notes: dryRun ? [...(await predict(request, log, definition)), ...clientsAfter(gap).notes] : [],
-    loss: joinLosses(rollback, joinLosses(loss, question)),
+    loss: joinLosses(rollback, partial && describePartial(partial), loss, question),
     acquire: (wait) =>
-      acquire(known, { ...request, confirmed: isConfirmed }, lock, wait, rollback !== null),
+      acquire(
+        known,
+        { ...request, confirmed: isConfirmed },
+        lock,
+        wait,
+        rollback !== null,
+        partial,
+      ),
     close: () => lock.release(),
   };
 }
 
-/** `abandonsRollback`: the question about `--source` has named one. */
+/** The path of a named source whose label calls it partial. */
+async function findPartialSource(
+  definition: MirrorDefinition,
+  source: ActivationRequest['source'],
+): Promise<string | null> {
+  if (source === null) return null;
+  const label = (await findServed(definition, source))?.found.label;
+  return label && isPartial(label) ? source.path : null;
+}
+
+/** `abandonsRollback`: the question about `--source` has named one. `partial`: the source, if it is partial. */
 async function acquire(
   known: MirrorDefinition,
   request: ActivationRequest,
   lock: MirrorLock,
   wait: ActivationWait,
   abandonsRollback: boolean,
+  partial: string | null,
 ): Promise<ActiveStore> {
   const { source, degraded } = request;
   await StoredMirror.with(known, async (stored) => {
@@ -94,6 +114,7 @@ async function acquire(
     // First, because another machine may be the one that takes the mirror.
     await shareLine(backupsOf(known), stored, LINE_AFTER_SOURCE);
     await resetSharedLog(stored, source, wait);
+    if (partial !== null) new TroubleFile(request.paths, request.name).recordPartialSource(partial);
     if (abandonsRollback) await new RollbackHold(request.paths, stored).abandon();
   });
   await rememberAddresses(known.legs.map(({ path }) => path));

@@ -38,6 +38,7 @@ import { JsonFault, readJson } from '../../core/json-reader.ts';
 import { quoted } from '../../core/printable.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { LEASE_MS_MAX } from '../../core/time-limits.ts';
+import { isStill } from '../../legs/leg.ts';
 import { openLeg } from '../../legs/local-or-remote.ts';
 import { writeRemoteLabel } from '../../legs/remote/ask-server.ts';
 import { examineRemoteLeg } from '../../legs/remote/remote-leg.ts';
@@ -45,6 +46,7 @@ import type { MirrorDefinition } from '../../schema/definition.ts';
 import { etcdUriOf } from '../../schema/etcd-uri.ts';
 import { encodeLabel } from '../../schema/leg-label.ts';
 import { NO_LINEAGE } from '../../schema/lineage.ts';
+import { isPartial } from '../../schema/partial-leg.ts';
 import { definitionReader } from '../../state-dir/definition-reader.ts';
 import { isMirrorName } from '../../state-dir/paths.ts';
 import { refuseShortLeg, refuseTwice, unguardedError } from './examine-shared-legs.ts';
@@ -179,12 +181,8 @@ export class StoredMirror {
     const places = legs.map(({ path }) => path);
     return [
       step(
-        'but if etcd has lost its data, first find the last primary on each machine: ',
-        command`mirrorctl events ${name}`,
-      ),
-      step(
-        'then remove it as above, and copy from that leg: ',
-        command`mirrorctl create ${name} ${places} --size ${sizeBytes} --log ${this.#uri} --source LEG`,
+        'but if etcd has lost its data, remove it as above, and create it again, which names the last primary: ',
+        command`mirrorctl create ${name} ${places} --size ${sizeBytes} --log ${this.#uri}`,
       ),
     ];
   }
@@ -287,9 +285,11 @@ export class StoredMirror {
     const { legs, uuid } = this.definitionIn(table);
     const claims = ids.map(async (id) => {
       const path = legs[table.legs.indexOf(id)]?.path ?? '';
-      const { label, identity } = (await examineRemoteLeg(path)).found;
-      if (label?.mirror === uuid && label.leg === id) return;
-      await writeRemoteLabel(path, encodeLabel(sharedLabel(table, id, NO_LINEAGE, identity)));
+      const { found, guard } = await examineRemoteLeg(path);
+      const { label, identity } = found;
+      if (guard?.id !== id || (label?.mirror === uuid && label.leg === id)) return;
+      const next = sharedLabel(table, id, NO_LINEAGE, identity, label !== null && isPartial(label));
+      await writeRemoteLabel(path, encodeLabel(next), isStill(found));
     });
     await Promise.all(claims.map((claim) => claim.catch(expected)));
   }

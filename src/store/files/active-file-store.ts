@@ -154,6 +154,10 @@ export class ActiveFileStore implements ActiveStore {
     return isWritten;
   }
 
+  markPartial(legs: readonly number[]): Promise<void> {
+    return this.#files.markPartial(legs);
+  }
+
   async renewLabels(): Promise<void> {
     if (!this.#isStopping) await this.#changes.renewLabels();
   }

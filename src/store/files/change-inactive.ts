@@ -208,7 +208,7 @@ async function applyChange(
     planned,
   );
   if (definition.sizeBytes !== before.sizeBytes) resizeUnusedLog(definition, devices);
-  await eraseLabels({ ...definition, legs: removedLegs(before, definition) });
+  await eraseLabels({ ...definition, legs: removedLegs(before, definition) }, stateFile?.legs);
   return planned.plan;
 }
 

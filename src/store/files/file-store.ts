@@ -110,12 +110,13 @@ export class FileStore implements MirrorStore {
 
   prepareRemoval({ definition, stateFile, outdated = [] }: MirrorFacts): PreparedRemoval {
     if (!stateFile.ok && isOfLaterVersion(stateFile.error)) throw stateFile.error;
+    const records = stateFile.ok ? stateFile.value?.legs : [];
     const isNew = stateFile.ok && stateFile.value === null && definition.hasRun !== true;
     return {
       removed: [],
       forgetsPrimary: !isNew,
       // Labels that are newer than the state directory are all that describes the mirror.
-      apply: (_, legs) => eraseLabels({ ...definition, legs: outdated.length > 0 ? [] : legs }),
+      apply: (_, legs) => eraseLabels({ ...definition, legs }, outdated.length > 0 ? [] : records),
     };
   }
 

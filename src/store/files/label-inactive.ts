@@ -10,7 +10,7 @@ import { TroubleFile } from '../../state-dir/health-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readStoredSettings } from '../../state-dir/settings-file.ts';
 import { findStateFile, writeStateFile } from '../../state-dir/state-file.ts';
-import { labelLeg } from './state-and-labels.ts';
+import { labelLeg } from './label-leg.ts';
 
 /**
  * Only legs that are current are written: the labels and stamps of the others are evidence. Returns the
@@ -43,7 +43,8 @@ export async function labelInactive(
         left.push({ path: record.path, generation: found.label.generation });
         continue;
       }
-      await labelLeg(held, { ...found.label, protections: formatProtections(names, stateFile) });
+      const protections = formatProtections(names, stateFile);
+      await labelLeg(held, record, { ...found.label, protections });
       // A label on a disk counts as a write. After a crash here, the activation compares the legs.
       const stamp = record.stamp && (await held.recognize()).stamp;
       stateFile = { ...stateFile, legs: stateFile.legs.with(leg, { ...record, stamp }) };

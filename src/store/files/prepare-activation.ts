@@ -40,6 +40,7 @@ import { closeLeg, deviceRequests, findOfflineLegs, openAvailable } from '../../
 import { prepareTakeOver } from '../../legs/sources/take-over.ts';
 import { type MirrorDefinition, withLegOnline } from '../../schema/definition.ts';
 import { nameActivation } from '../../schema/lineage.ts';
+import { describePartial } from '../../schema/partial-leg.ts';
 import { hasFlag } from '../../schema/stamp-notes.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
@@ -159,7 +160,8 @@ function askLastCopies(
   const dropsSums = logIntent !== null && settings.current.checksums;
   const copies = recordedCopies(definition, plan.stateFile);
   const answer = findLastCopies(copies, { change: 'activate', plan, dropsSums });
-  const loss = joinLosses(...(plan.overruled ?? []), formatLossOfSums(definition, answer));
+  const mixture = plan.isSourcePartial ? describePartial(plan.sourcePath) : null;
+  const loss = joinLosses(mixture, ...(plan.overruled ?? []), formatLossOfSums(definition, answer));
   return { answer, loss: (readOnly ?? definition.readOnly) ? null : loss };
 }
 

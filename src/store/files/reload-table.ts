@@ -133,6 +133,7 @@ export class TableReloader {
   /** A resize waits for disks. No label may be written meanwhile, or afterwards for the previous size. */
   #commitResize(before: ActiveTable, next: ActiveTable, planned: PlannedChange): Promise<void> {
     return this.#files.inTurn(async () => {
+      await this.#files.marks.ended();
       await this.#commit(before, next, planned);
       this.#files.table = next;
     });
@@ -187,7 +188,7 @@ export class TableReloader {
 
   async #recordResumed(
     table: ActiveTable,
-    { state, logWritten: isLogWritten }: Resumed,
+    { state, logWritten: isLogWritten, online }: Resumed,
   ): Promise<void> {
     const files = this.#files;
     const { sizeBytes, regionSizeBytes } = table.definition;
@@ -207,6 +208,7 @@ export class TableReloader {
       const stateFile = applyState({ ...files.stateFile, legs, generation }, state);
       return saveStateFile(table.definition, { ...stateFile, ...size });
     });
+    await files.markPartial(online);
     if (isLogWritten) files.writeDefinition(clearJoining(table.definition));
   }
 
@@ -221,17 +223,18 @@ export class TableReloader {
   /** Closes the devices that `next` does not use, and erases the labels of removed legs. */
   #retireDevices({ definition, devices }: ActiveTable, next: ActiveTable): void {
     const removed = removedLegs(definition, next.definition);
+    const records = this.#files.stateFile.legs;
     for (const device of new Set(devices)) {
       if (next.devices.some(({ fd }) => fd === device.fd)) continue;
       const legs = removed.filter((leg) => devices[definition.legs.indexOf(leg)] === device);
-      const hasOtherUse = this.#files.stateFile.legs.some((record) => {
+      const hasOtherUse = records.some((record) => {
         return record.otherUse !== undefined && legs.some((leg) => isSameLeg(leg, record));
       });
       this.#host.closeWhenUnused(device, async () => {
         // A leg that hangs keeps its label.
-        const answer = deviceAnswers(device);
+        const answer = this.#files.marks.ended().then(() => deviceAnswers(device));
         const erased = answer.then(async (answers) => {
-          if (answers) await eraseLabels({ ...definition, legs });
+          if (answers) await eraseLabels({ ...definition, legs }, records);
         });
         this.erased = Promise.allSettled([this.erased, erased]);
         await erased;

@@ -4,7 +4,6 @@
  */
 
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
-import { LABEL_MS_MAX } from '../../core/time-limits.ts';
 import { type LegIndex, legIndex } from '../../core/units.ts';
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import type { ChangesStart, SumsStart } from '../../daemon/worker/worker-messages.ts';
@@ -21,19 +20,21 @@ import type { Answer } from '../../engine/changes/last-copy.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { isGone } from '../../io/identity/disk.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
-import { within } from '../../io/timers.ts';
 import type { HeldLeg } from '../../legs/leg.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
-import { encodeLabel, type LegLabel } from '../../schema/leg-label.ts';
-import type { StateFile } from '../../schema/recorded-state.ts';
+import type { LegLabel } from '../../schema/leg-label.ts';
+import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { formatProtections } from '../../schema/settings/protections.ts';
 import { withHead } from '../../schema/stamp-notes.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
 import { thawed } from '../../state-dir/frozen-directory.ts';
+import { TroubleFile } from '../../state-dir/health-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { writeStateFile } from '../../state-dir/state-file.ts';
 import type { KeptFile } from './kept-file.ts';
+import { labelLeg, withinLimit } from './label-leg.ts';
+import { PartialMarks } from './partial-marks.ts';
 import { readLogArea } from './read-log-device.ts';
 
 export class StateAndLabels {
@@ -42,6 +43,7 @@ export class StateAndLabels {
   readonly isReadOnly: boolean;
   readonly sums: KeptFile<SumsStart>;
   readonly changes: KeptFile<ChangesStart>;
+  readonly marks = new PartialMarks();
   table: ActiveTable;
   stateFile: StateFile;
   /** False after the log was replaced by another file, until it is completely written. */
@@ -70,6 +72,9 @@ export class StateAndLabels {
   /** Records what was decided, before the log is written. */
   async open(plan: ActivationPlan, _answer: Answer<'activate'>): Promise<void> {
     if (this.isReadOnly) return;
+    const { name } = this.table.definition;
+    if (plan.isSourcePartial)
+      new TroubleFile(this.paths, name).recordPartialSource(plan.sourcePath);
     await this.carryOut(() => openSession(this.table.definition, this.stateFile, plan));
   }
 
@@ -79,6 +84,30 @@ export class StateAndLabels {
     const missing = [...this.table.missing.keys()].map(legIndex);
     const { definition } = this.table;
     await this.carryOut(() => beginSession(definition, this.stateFile, state, missing));
+    await this.markPartial([...definition.legs.keys()]);
+  }
+
+  /**
+   * Marks those of `legs` that have missed writes, because they get new ones from now on. Resolves when
+   * that has succeeded or failed.
+   */
+  async markPartial(legs: readonly number[]): Promise<void> {
+    if (this.isReadOnly) return;
+    // Another table may be loaded before the turn comes.
+    const uuids = legs.flatMap((leg) => this.stateFile.legs[leg]?.uuid ?? []);
+    const ended = (): Promise<unknown> => Promise.all(uuids.map((uuid) => this.marks.ended(uuid)));
+    // An earlier attempt may be about to fail.
+    await ended();
+    await this.inTurn(async () => {
+      const { definition, devices } = this.table;
+      for (const record of this.stateFile.open ? this.stateFile.legs : []) {
+        const leg = definition.legs.findIndex((place) => isSameLeg(place, record));
+        const isDue = record.missesSince !== null && record.generation !== null;
+        if (!isDue || !uuids.includes(record.uuid) || leg < 0 || this.isAbsent(leg)) continue;
+        this.marks.begin(record, devices[leg] as OpenDevice, this.heldLeg(leg));
+      }
+    });
+    await ended();
   }
 
   /** False if the state could not be written; then the engine must not acknowledge the write. */
@@ -129,6 +158,7 @@ export class StateAndLabels {
     if (this.isAbsent(leg)) return undefined;
     if (!online.includes(leg)) return null;
     const held = this.heldLeg(leg);
+    await this.marks.ended(this.stateFile.legs[leg]?.uuid);
     if (!held.hasStamp || !(await withinLimit((limit) => held.flush(limit)))) return null;
     const { stamp, head } = await held.recognize();
     return head === undefined ? stamp : withHead(stamp, head);
@@ -236,7 +266,9 @@ export class StateAndLabels {
     const written = await Promise.all(
       [...labels].map(async ([leg, label]) => {
         if (this.isAbsent(leg) || online?.includes(leg) === false) return [];
-        return (await labelLeg(this.heldLeg(leg), { ...label, protections })) ? [leg] : [];
+        const [held, record] = [this.heldLeg(leg), this.stateFile.legs[leg] as LegRecord];
+        await this.marks.forget(record.uuid);
+        return (await labelLeg(held, record, { ...label, protections })) ? [leg] : [];
       }),
     );
     return written.flat();
@@ -246,29 +278,4 @@ export class StateAndLabels {
     const { offsetBytes } = definition.legs[leg] as LegPlace;
     return heldLeg(devices[leg] as OpenDevice, { offsetBytes, lengthBytes: definition.sizeBytes });
   }
-}
-
-/** Falls back on version 1, for a leg server of an earlier release and for a small attribute. */
-export function labelLeg(leg: HeldLeg, label: LegLabel): Promise<boolean> {
-  return withinLimit(async (limit) => {
-    if (await leg.writeLabel(encodeLabel(label), limit).catch(() => false)) return true;
-    return (
-      !limit.aborted &&
-      (await leg.writeLabel(encodeLabel({ ...label, protections: undefined }), limit))
-    );
-  });
-}
-
-/** False if the operation fails, or does not end in time. */
-async function withinLimit(operation: (limit: AbortSignal) => Promise<unknown>): Promise<boolean> {
-  const result = await within(
-    LABEL_MS_MAX,
-    (limit) =>
-      operation(limit).then(
-        (value) => value !== false,
-        () => false,
-      ),
-    { ref: false },
-  );
-  return result === true;
 }

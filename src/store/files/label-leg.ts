@@ -1,0 +1,52 @@
+/** Writes the label of a leg that this process has opened, within a time limit. */
+
+import { LABEL_MS_MAX } from '../../core/time-limits.ts';
+import { type FoundLeg, isOriginal } from '../../engine/identity/judge-leg.ts';
+import { within } from '../../io/timers.ts';
+import type { HeldLeg, IsMeant } from '../../legs/leg.ts';
+import { encodeLabel, type LegLabel } from '../../schema/leg-label.ts';
+import { isPartial } from '../../schema/partial-leg.ts';
+import type { LegRecord } from '../../schema/recorded-state.ts';
+
+export function labelLeg(leg: HeldLeg, record: LegRecord, label: LegLabel): Promise<boolean> {
+  return withinLimit((limit) => writeLabelTo(leg, record, label, limit));
+}
+
+/** Falls back on version 1, for a leg server of an earlier release and for a small attribute. */
+export async function writeLabelTo(
+  leg: HeldLeg,
+  record: LegRecord,
+  label: LegLabel,
+  limit: AbortSignal,
+): Promise<boolean> {
+  const isMeant: IsMeant = (found) => mayGetLabel(record, label, found);
+  const partial = isPartial(label) ? 1 : undefined;
+  const first = { ...label, protections: undefined, partial };
+  if (await leg.writeLabel(encodeLabel(label), limit, isMeant).catch(() => false)) return true;
+  return !limit.aborted && (await leg.writeLabel(encodeLabel(first), limit, isMeant));
+}
+
+/** Whether a server still has the leg of `record`. A copy of it does not get a newer label. */
+function mayGetLabel(record: LegRecord, label: LegLabel, found: FoundLeg): boolean {
+  const isSameMedium = isOriginal({ ...label, medium: record.identity }, found.identity);
+  if (found.label?.leg === record.uuid) return isSameMedium !== false;
+  // Until its first label, a leg may have that of its former use.
+  const mayLackLabel = found.label === null || record.generation === null;
+  return mayLackLabel && (isSameMedium ?? record.identity === null);
+}
+
+/** False if the operation fails, or does not end in time. */
+export async function withinLimit(
+  operation: (limit: AbortSignal) => Promise<unknown>,
+): Promise<boolean> {
+  const result = await within(
+    LABEL_MS_MAX,
+    (limit) =>
+      operation(limit).then(
+        (value) => value !== false,
+        () => false,
+      ),
+    { ref: false },
+  );
+  return result === true;
+}
