@@ -12,16 +12,19 @@ import { newLogHeader } from '../../engine/log/disk-format.ts';
 import { describeContent } from '../../io/identity/device-content.ts';
 import { createFiles, type NewFile, writeStart } from '../../io/open/create-files.ts';
 import { findMissingProtection, refuseUnfitServers } from '../../legs/check-new-legs.ts';
-import { agreeToLose } from '../../legs/examine-legs.ts';
+import { agreeToLose, joinLosses } from '../../legs/examine-legs.ts';
 import { findLockedLegs } from '../../legs/identity/legs-in-use.ts';
 import { parseLeg, resolveWholeFile } from '../../legs/leg-address.ts';
 import { openLeg } from '../../legs/local-or-remote.ts';
 import { describeForeignSignatures, findForeignSignatures } from '../../legs/sources/take-over.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { isEtcdUri } from '../../schema/etcd-uri.ts';
+import { describePartial, isPartial, partialSourceIncident } from '../../schema/partial-leg.ts';
 import type { SettingPair } from '../../schema/settings/setting-rules.ts';
 import { initialSettings, overlay, refuseUnfit } from '../../schema/settings/setting-rules.ts';
+import { NO_TROUBLE } from '../../schema/trouble-record.ts';
 import { findDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
+import { TROUBLE } from '../../state-dir/health-file.ts';
 import { findDaemon, lockMirror } from '../../state-dir/mirror-lock.ts';
 import { checkMirrorName, filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { writeSettings } from '../../state-dir/settings-file.ts';
@@ -29,6 +32,7 @@ import { writeSignatures } from '../../state-dir/signatures-file.ts';
 import { findStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { formatLastCopies } from '../../status/damage-advice.ts';
 import { fetchDefinition, openStore } from '../../store/open-store.ts';
+import { compareWithLastPrimary } from './last-primary.ts';
 import { type CreateOptions, type NewMirror, planMirror } from './plan-mirror.ts';
 
 export interface PlannedCreation extends NewMirror {
@@ -67,6 +71,7 @@ export async function prepareCreation(
   const signatures = options.isTable
     ? []
     : findForeignSignatures(paths, definition, definition.legs, findKeptLegs(mirror, options));
+  const partial = findPartialSource(mirror, options);
   const apply = async (writeRecords?: () => void): Promise<void> => {
     // First, so that no other machine creates it, too.
     await shared?.create(definition, firstActivation.copyRegions === 0);
@@ -76,6 +81,7 @@ export async function prepareCreation(
       createFiles(makes, () => {
         writeNewLog(definition, makes);
         if (input.stateFile !== null) writeStateFile(paths, definition.name, input.stateFile);
+        if (partial !== null) recordPartialSource(paths, definition, partial);
         writeRecords?.();
         if (signatures.length > 0) writeSignatures(paths, definition, signatures);
         writeNewMirror(paths, definition, settings);
@@ -98,7 +104,39 @@ export async function prepareCreation(
   const forgotten = findForgotten(paths, mirror);
   const locked = await findLockedLegs(definition);
   const unequal = findUnequal(mirror) ?? (await findOtherContent(mirror, options));
-  return { ...mirror, forgotten, unequal, warnings, locked, missingProtection, notes, apply };
+  // Not earlier: the store refuses the legs of a mirror that it still has.
+  const doubted = await withDoubtsOfSource(mirror, options);
+  return { ...doubted, forgotten, unequal, warnings, locked, missingProtection, notes, apply };
+}
+
+/** Adds what a former mirror of the source says against it. */
+async function withDoubtsOfSource(mirror: NewMirror, options: CreateOptions): Promise<NewMirror> {
+  if (options.isSourceReplaced) return mirror;
+  const last = await compareWithLastPrimary(mirror.definition, options.source !== null);
+  const partial = findPartialSource(mirror, options);
+  return {
+    ...mirror,
+    cut: joinLosses(last.loss, partial && describePartial(partial), mirror.cut),
+    cautions: [...mirror.cautions, ...last.cautions],
+  };
+}
+
+function recordPartialSource(
+  paths: StatePaths,
+  { name, uuid }: MirrorDefinition,
+  path: string,
+): void {
+  const incidents = [partialSourceIncident(path, new Date().toISOString())];
+  TROUBLE.write(paths, name, { ...NO_TROUBLE, uuid, incidents });
+}
+
+/** The path of the source, if its label calls it partial. `import` judges the labels itself. */
+function findPartialSource(
+  { input, firstActivation: { primary, sourcePath } }: NewMirror,
+  { labels, isSourceReplaced }: CreateOptions,
+): string | null {
+  const label = labels !== null || isSourceReplaced ? null : input.found[primary]?.label;
+  return label && isPartial(label) ? sourcePath : null;
 }
 
 /** The legs whose present data is not overwritten. */
@@ -144,7 +182,7 @@ function findUnequal({
       (other) =>
         other?.label?.mirror === label.mirror && isCurrent(label, one.identity, other.label),
     );
-    return isEqual
+    return isEqual && !isPartial(label)
       ? []
       : `${legs[leg]?.path} was a leg of ${label.name}, and may have missed writes`;
   });

@@ -4,7 +4,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { copy } from '../support/file-tools.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
 import { clearEtcd, serveSharedLeg } from '../support/shared-log.ts';
-import { bootNewMachine, ETCD, fs, KIB, scratchDirectory } from '../support/stage.ts';
+import { bootNewMachine, ETCD, fileAt, fs, KIB, pass, scratchDirectory } from '../support/stage.ts';
 
 const serveLeg = (name: string) => serveSharedLeg(name, 64 * KIB);
 
@@ -21,7 +21,7 @@ async function use(mirror: ModelMirror, value: number) {
   return { notes, read: await replaceByte(mirror, value, notes.includes('degraded')) };
 }
 
-async function useFirst(mirror: ModelMirror): Promise<void> {
+async function writeFirstByte(mirror: ModelMirror): Promise<void> {
   await mirror.activate();
   await replaceByte(mirror, 1, false);
 }
@@ -47,7 +47,7 @@ beforeEach(bootNewMachine);
 
 test('legs that move to other hosts and exchange their addresses cost no copy', async () => {
   const { a, b, mirror } = await createMirror();
-  await useFirst(mirror);
+  await writeFirstByte(mirror);
   await Promise.all([a.kill('SIGTERM'), b.kill('SIGTERM')]);
   replaceByCopy(a.file, `${a.file}.moved`);
   replaceByCopy(b.file, a.file);
@@ -62,7 +62,7 @@ test('legs that move to other hosts and exchange their addresses cost no copy', 
 
 test('a copy of one leg in the place of the other harms neither, and asks', async () => {
   const { a, b, mirror } = await createMirror();
-  await useFirst(mirror);
+  await writeFirstByte(mirror);
   await a.kill();
   replaceByCopy(b.file, a.file);
   await a.start();
@@ -90,15 +90,61 @@ test('the advice to free a leg keeps the log of the other machines', async () =>
 
 test('after etcd has lost its data, the advice leads back to the mirror', async () => {
   const { a, b, mirror } = await createMirror();
-  await useFirst(mirror);
+  await writeFirstByte(mirror);
   clearEtcd();
   const { stderr } = await mirror.run('activate', 'm', '--dry-run');
-  const advised = /mirrorctl (create .*)LEG/.exec(stderr)?.[1] ?? stderr;
-  await mirror.do('events', 'm');
+  const advised = /mirrorctl (create .*--log [^\s;]+)/.exec(stderr)?.[1] ?? stderr;
   await mirror.do('remove', 'm', '--keep-log');
   expect(await mirror.do('scan', a.uri, b.uri)).toContain('--log URI');
   expect((await mirror.run('import', 'm', a.uri, b.uri)).stderr).toContain('--log URI');
-  await mirror.do(...`${advised}0 --yes`.replaceAll("'", '').split(' '));
+  await mirror.do(...`${advised} --yes`.replaceAll("'", '').split(' '));
   await mirror.activate();
   expect(await replaceByte(mirror, 2, false)).toBe(1);
+});
+
+/** The second leg has become the primary, and has the byte 2. Then all machines and etcd have failed. */
+async function loseEtcdAfterFailover() {
+  const { a, b, mirror } = await createMirror();
+  await writeFirstByte(mirror);
+  await a.kill();
+  await use(mirror, 2);
+  // The server learns of the new primary at its next poll.
+  await pass(5000);
+  await b.kill();
+  clearEtcd();
+  await Promise.all([a.start(), b.start()]);
+  await mirror.do('remove', 'm', '--keep-log');
+  return { a, b, mirror, create: ['create', 'm', a.uri, b.uri, '--log', ETCD] };
+}
+
+test('after etcd has lost its data, `create` names the last primary that the servers know', async () => {
+  const { b, mirror, create } = await loseEtcdAfterFailover();
+  const asked = await mirror.run(...create, '--source', '0');
+  expect(asked.stderr).toContain(`${b.uri} was the last primary`);
+  expect(asked.stderr).toContain('--source 1');
+  expect((await mirror.run(...create, '--yes')).stderr).toMatch(/USAGE.*--source 1/);
+  expect((await mirror.run(...create, '--source', '1')).stderr).not.toContain('missed writes');
+  await mirror.do(...create, '--source', '1', '--yes');
+  expect((await use(mirror, 3)).read).toBe(2);
+});
+
+test('`create` warns if a server that may know a later primary is not given', async () => {
+  const { a, mirror } = await loseEtcdAfterFailover();
+  const { stderr } = await mirror.run('create', 'm', a.uri, '--log', ETCD, '--dry-run');
+  expect(stderr).toContain('another leg may be newer');
+});
+
+test('`create` prompts if the last primary is not among the legs', async () => {
+  const { b, mirror } = await createMirror();
+  await writeFirstByte(mirror);
+  clearEtcd();
+  await mirror.do('remove', 'm', '--keep-log');
+  const { stderr } = await mirror.run('create', 'm', b.uri, '--log', ETCD);
+  expect(stderr).toMatch(/the last primary of m is not among these legs.*CONFIRMATION_NEEDED/);
+});
+
+test('`create` also names the last primary of legs without labels', async () => {
+  const { a, b, mirror, create } = await loseEtcdAfterFailover();
+  for (const { file } of [a, b]) fileAt(file).attributes.clear();
+  expect((await mirror.run(...create)).stderr).toContain(`${b.uri} was the last primary`);
 });
