@@ -249,6 +249,7 @@ test('only code that has an answer of last-copy.ts erases labels or discards rec
     'daemon/restore-files.ts',
     'mirror/changes/rename-mirror.ts',
     'mirror/convert/convert-mirror.ts',
+    'mirror/create/update-definition.ts',
     'state-dir/settings-file.ts',
     'store/etcd/convert-shared-log.ts',
     // They follow an activation, a setting or a change that has asked.

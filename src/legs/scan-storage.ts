@@ -10,6 +10,7 @@ import path from 'node:path';
 import { MirrorError, tryOrNull } from '../core/errors.ts';
 import type { Reader } from '../core/json-reader.ts';
 import { count, listOf, nullable, object, readJson, text } from '../core/json-reader.ts';
+import { findSides, isLongGone, isNewer } from '../engine/activation/label-order.ts';
 import {
   byPrecedence,
   type LabelStanding,
@@ -26,10 +27,16 @@ import { describeBlockHolder, describeHolder, findOtherWay } from '../io/open/de
 import { isLockedElsewhere } from '../io/open/file-locks.ts';
 import { type PeekedDevice, peekDevice } from '../io/open/probe-device.ts';
 import { runProgramSync } from '../io/programs.ts';
+import type { MirrorDefinition } from '../schema/definition.ts';
 import type { LegLabel } from '../schema/leg-label.ts';
+import { descendsFrom } from '../schema/lineage.ts';
 import { isNbdUri } from '../schema/nbd-uri.ts';
+import { isPartial } from '../schema/partial-leg.ts';
+import type { StateFile } from '../schema/recorded-state.ts';
 import { reasonOf } from '../state-dir/file-errors.ts';
 import type { StatePaths } from '../state-dir/paths.ts';
+import { readStateFile } from '../state-dir/state-file.ts';
+import type { Side } from './identity/import-advice.ts';
 import { overlaps, type RangeInUse, rangesInUse } from './identity/legs-in-use.ts';
 import type { Leg } from './leg.ts';
 import { recognizeDevice } from './local-leg.ts';
@@ -49,6 +56,8 @@ export interface FoundLabel {
   readonly label: LegLabel;
   /** The state directory has this mirror. */
   readonly isKnown: boolean;
+  /** The leg was used after the state file of that mirror was written. */
+  readonly isNewer?: true;
   /** Its server has `--log`, so only a mirror with a log in etcd can use it. */
   readonly needsEtcd?: true;
 }
@@ -88,7 +97,7 @@ export async function scanStorage(
       ? (await Promise.all(files.map(disksAt))).flat()
       : [...listDisks(), ...imagesIn(cwd).map(imageFile)];
   const inUse = rangesInUse(paths);
-  return await Promise.all(found.map((disk) => examine(disk, inUse)));
+  return await Promise.all(found.map((disk) => examine(paths, disk, inUse)));
 }
 
 async function disksAt(file: string): Promise<readonly Disk[]> {
@@ -122,7 +131,7 @@ const wholeLeg = (place: string, lengthBytes: number): Leg =>
 const IMAGE_NAME = /\.(img|image|raw|disk|qcow2|vmdk|vdi)$/i;
 
 /** Files with the name of a disk image, and all legs that have labels. */
-function imagesIn(directory: string): string[] {
+export function imagesIn(directory: string): string[] {
   const names = permitted(directory, () => fs.readdirSync(directory).sort());
   const files = names.map((name) => path.join(directory, name));
   return files.filter((file) => {
@@ -144,6 +153,7 @@ function permitted<Value>(file: string, read: () => Value): Value {
 }
 
 async function examine(
+  paths: StatePaths,
   { holder, content, ...disk }: Disk,
   inUse: readonly RangeInUse[],
 ): Promise<ScannedDevice> {
@@ -161,11 +171,19 @@ async function examine(
     ...disk,
     content: found.kind === 'undetermined' ? (content ?? found) : found,
     labels: labels.map(({ label, ...leg }) => {
-      const isKnown = inUse.some(({ mirror }) => mirror.uuid === label.mirror);
-      return { ...leg, label, isKnown };
+      const known = inUse.find(({ mirror }) => mirror.uuid === label.mirror)?.mirror;
+      const newer = known && isAhead(paths, known, label) && ({ isNewer: true } as const);
+      return { ...leg, label, isKnown: known !== undefined, ...newer };
     }),
     usedBy: user ?? holder ?? (disk.type === 'remote' ? null : describeUse(file)),
   };
+}
+
+/** The label is read first, because a daemon writes it after the state file. */
+function isAhead(paths: StatePaths, mirror: MirrorDefinition, label: LegLabel): boolean {
+  if (mirror.log.type === 'etcd') return false;
+  const read = readStateFile(paths, mirror);
+  return read.ok && isNewer(label, read.value);
 }
 
 async function labelOf(leg: Leg): Promise<Omit<FoundLabel, 'isKnown'>[]> {
@@ -201,6 +219,8 @@ function describeRefusal(file: string): string | null {
 
 /** A leg of a known mirror, or a copy of one, under a name that the mirror does not have. */
 export interface MovedLeg {
+  /** See `FoundLabel`. */
+  readonly isNewer?: true;
   readonly mirror: string;
   readonly path: string;
   readonly offsetBytes: number;
@@ -214,14 +234,19 @@ export function findMovedLegs(paths: StatePaths, devices: readonly ScannedDevice
   return devices
     .filter(({ usedBy }) => usedBy === null)
     .flatMap(({ path: file, labels }) =>
-      labels.flatMap(({ label, offsetBytes }) => {
+      labels.flatMap(({ label, offsetBytes, isNewer }) => {
         const mirror = lacking.find((leg) => leg.mirror.uuid === label.mirror)?.mirror.name;
-        return mirror === undefined ? [] : [{ mirror, path: file, offsetBytes }];
+        return mirror === undefined
+          ? []
+          : [{ mirror, path: file, offsetBytes, ...(isNewer && { isNewer }) }];
       }),
     );
 }
 
-/** A mirror that the state directory does not know, as the labels of its legs describe it. */
+/**
+ * A mirror as the labels of its legs describe it. The state directory does not know it, or knows it
+ * only from an earlier time.
+ */
 export interface UnknownMirror extends Pick<LegLabel, 'name' | 'sizeBytes'> {
   readonly uuid: string;
   readonly legCount: number;
@@ -233,6 +258,8 @@ export interface UnknownMirror extends Pick<LegLabel, 'name' | 'sizeBytes'> {
   readonly unordered?: true;
   /** See `FoundLabel`. */
   readonly needsEtcd?: true;
+  /** Of a fork, which `import` refuses. The other keys then describe the first side. */
+  readonly sides?: readonly (Side & { readonly legs: readonly UnknownLeg[] })[];
 }
 
 interface UnknownLeg {
@@ -241,6 +268,8 @@ interface UnknownLeg {
   readonly generation: number;
   /** Compared with the newest leg that was found, also if that is left out. */
   readonly standing: LabelStanding;
+  /** See schema/partial-leg.ts. */
+  readonly partial?: true;
 }
 
 interface LeftOutLeg {
@@ -250,24 +279,47 @@ interface LeftOutLeg {
   readonly reason: string;
 }
 
-interface LabelledLeg extends FoundLabel, Pick<ScannedDevice, 'path' | 'sizeBytes' | 'usedBy'> {
+export interface LabelledLeg
+  extends Omit<FoundLabel, 'isKnown'>,
+    Pick<ScannedDevice, 'path' | 'sizeBytes' | 'usedBy'> {
   readonly identity: string | null;
 }
 
 export function findUnknownMirrors(devices: readonly ScannedDevice[]): readonly UnknownMirror[] {
   const found = devices
-    .flatMap(({ path: file, sizeBytes, usedBy, labels }): LabelledLeg[] => {
+    .flatMap(({ path: file, sizeBytes, usedBy, labels }) => {
       const stat = statOf(file);
       const identity = stat && legIdentity(stat);
       return labels.map((leg) => ({ ...leg, path: file, sizeBytes, usedBy, identity }));
     })
     .filter(({ isKnown }) => !isKnown)
     .sort(byPrecedence);
-  return [...Map.groupBy(found, ({ label }) => label.mirror).values()].flatMap(describeMirror);
+  return [...Map.groupBy(found, ({ label }) => label.mirror).values()].flatMap((legs) =>
+    describeMirror(legs),
+  );
 }
 
 /** `found`: the legs of one mirror, the newest first. Empty if `import` could use none of them. */
-function describeMirror(found: readonly LabelledLeg[]): UnknownMirror[] {
+export function describeMirror(
+  found: readonly LabelledLeg[],
+  stateFile: StateFile | null = null,
+): UnknownMirror[] {
+  const [whole] = describeSide(found);
+  if (whole === undefined || whole.unordered) return whole === undefined ? [] : [whole];
+  const newest = (found[0] as LabelledLeg).label;
+  const labels = found.map(({ label }) => label).filter((label) => !isLongGone(label, newest));
+  const sides = findSides(labels).flatMap((side) => {
+    const isRecorded = stateFile !== null && descendsFrom(stateFile, side);
+    const legs = found.filter(({ label }) => descendsFrom(side, label));
+    return describeSide(legs).map((mirror) => ({ mirror, isRecorded }));
+  });
+  const [first, second] = sides;
+  if (first === undefined || second === undefined) return [first?.mirror ?? whole];
+  const listed = sides.map(({ mirror: { legs }, isRecorded }) => ({ legs, isRecorded }));
+  return [{ ...first.mirror, sides: listed }];
+}
+
+function describeSide(found: readonly LabelledLeg[]): UnknownMirror[] {
   const source = found.find((leg) => findObstacle(leg, leg.label.sizeBytes) === null);
   if (source === undefined) return [];
   const { name, sizeBytes, mirror: uuid, legs: uuids } = source.label;
@@ -281,15 +333,9 @@ function describeMirror(found: readonly LabelledLeg[]): UnknownMirror[] {
     // Of several copies of a leg, the newest counts. A file is found again as its loop device.
     const leg =
       copies.find((copy) => findObstacle(copy, sizeBytes) === null) ?? (copies[0] as LabelledLeg);
-    const place = { path: leg.path, offsetBytes: leg.offsetBytes };
     const reason = findObstacle(leg, sizeBytes);
-    if (reason !== null) leftOut.push({ ...place, reason });
-    else
-      legs.push({
-        ...place,
-        generation: leg.label.generation,
-        standing: standingOf(leg, unordered ? leg.label : newest),
-      });
+    if (reason !== null) leftOut.push({ path: leg.path, offsetBytes: leg.offsetBytes, reason });
+    else legs.push(describeLeg(leg, unordered ? leg.label : newest));
   }
   legs.sort((one, other) => other.generation - one.generation);
   return [
@@ -304,6 +350,16 @@ function describeMirror(found: readonly LabelledLeg[]): UnknownMirror[] {
       ...(needsEtcd && { needsEtcd }),
     },
   ];
+}
+
+function describeLeg(leg: LabelledLeg, newest: LegLabel): UnknownLeg {
+  return {
+    path: leg.path,
+    offsetBytes: leg.offsetBytes,
+    generation: leg.label.generation,
+    standing: standingOf(leg, newest),
+    ...(isPartial(leg.label) && { partial: true }),
+  };
 }
 
 function findObstacle(

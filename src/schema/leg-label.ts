@@ -56,7 +56,7 @@ const GENERATION_WIDTH = 16;
 /** Each one is `ACTIVATION/GENERATION`, padded with blanks. */
 const ANCESTOR_WIDTH = 40;
 /** An attribute of a file must fit into one block, which may have 1 KiB. */
-const ANCESTORS_MAX = 8;
+export const ANCESTORS_MAX = 8;
 const PROTECTIONS_WIDTH = 96;
 const VERSION_1 = 'mirrorctl-leg/1';
 

@@ -132,7 +132,11 @@ const FINDERS: Readonly<Record<ProblemId, Finder>> = {
   'disk-dead': inDaemon(({ deadDisk }) => deadDisk !== null),
   'leg-held': anywhere((seen) => findHeldLegs(seen).length > 0, 'engine', 'plan'),
   'leg-failed': inDaemon(({ legProblems }) => legProblems.some((one) => one !== null)),
-  'leg-unusable': inStore(({ faults }) => faults.some((one) => one !== null)),
+  'leg-unusable': inStore(({ faults, plan }) => {
+    // The legs of an outdated definition may have left the mirror long ago.
+    const { isOutdated } = plan.ok ? {} : plan.error.facts;
+    return isOutdated !== true && faults.some((one) => one !== null);
+  }),
   'activation-refused': atNextActivation(({ plan }) => !plan.ok),
   'leg-disconnected': inDaemon(({ engine }) => findDisconnectedLeg(engine) !== null),
   'leg-damaged': anywhere(hasDamage, 'engine', 'plan'),

@@ -64,9 +64,7 @@ export function refuseNeedlessRemoval(
   const leg = legs.find((one) => isNamed(one, word));
   const hadErrors = verdict.leg === leg?.index || incidents.some((one) => one.path === leg?.path);
   const isSound = leg?.works && leg.fault === null && leg.data === 'complete' && !hadErrors;
-  // If the state is older than the legs, the definition itself is in trouble.
-  const removesMirror =
-    /^mirrorctl remove m\b/.test(first) && !advice.includes('&& mirrorctl import');
+  const removesMirror = /^mirrorctl remove m\b/.test(first);
   const isNeedless =
     isSound && !typed.some((name) => isNamed(leg, name)) && !advice.includes('to cancel that');
   if (isNeedless || removesMirror)

@@ -56,7 +56,11 @@ export function examineOffer(kernel: Kernel, paths: readonly string[]): Offer | 
   };
 }
 
-export function checkImport({ lacksMember, overwritten }: Offer, { questions }: Dialogue): void {
+export function checkImport(
+  { lacksMember, overwritten, hasDiverged }: Offer,
+  { questions }: Dialogue,
+): void {
+  if (hasDiverged) throw new Violation('last copy', 'import has taken both sides of a fork');
   if (lacksMember && questions.length === 0) {
     throw new Violation(
       'evidence',

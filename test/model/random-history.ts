@@ -149,6 +149,7 @@ const DISASTERS: readonly Kind[] = [
   { weight: 4, lines: (at) => [`damage ${at.leg} ${at.block}`, ...mayStop(at), 'lose-state'] },
   { weight: 5, lines: ({ random }) => `save-state ${random.pick([1, 1, 2])}` },
   { weight: 6, lines: (at) => [...mayStop(at), restore(at)] },
+  { weight: 4, lines: (at) => [...stop(at), restore(at), `import m ${at.someLegs()}`] },
   { weight: 3, lines: ({ leg, newLeg }) => `copy ${leg} ${newLeg}` },
   { weight: 3, lines: (at) => [...stop(at), `use ${at.leg} ${at.block}`] },
   { weight: 3, lines: (at) => [...stop(at), 'remove m'] },

@@ -465,10 +465,16 @@ export class Run {
     for (const leg of paths) this.#changeDisk(leg, { isAway: false });
     const mirror = mirrorOf(this.#succession.currentLegs[0]);
     if (mirror === undefined) return;
-    const line = `import m ${paths.filter((leg) => mirrorOf(leg) === mirror).join(' ')} | yes`;
-    this.#transcript?.push(`  ${line}`);
-    const ending = await this.#carryOut(parseStep(line));
+    await this.#import(`import m ${paths.filter((leg) => mirrorOf(leg) === mirror).join(' ')}`);
+  }
+
+  /** Of a fork, the administrator takes the side that the refusal names first. */
+  async #import(line: string): Promise<void> {
+    this.#transcript?.push(`  ${line} | yes`);
+    const ending = await this.#carryOut(parseStep(`${line} | yes`));
     if (typeof ending === 'string' || ending.refusal.includes('a copy of another leg')) return;
+    const side = /apart from each other.*?mirrorctl (import [^;]*)/.exec(ending.refusal)?.[1];
+    if (side !== undefined && side !== line) return await this.#import(side);
     throw new Violation('no service', `the legs cannot be imported: ${ending.refusal}`);
   }
 

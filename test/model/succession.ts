@@ -2,6 +2,7 @@
  * Follows the name m from one mirror to the next: through the loss of the state directory, its return
  * from a copy, `remove`, `import` and `create`. Each of them ends an oracle, or begins one.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { EXIT } from '../../src/core/errors.ts';
 import type { StateFile } from '../../src/schema/recorded-state.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
@@ -32,6 +33,7 @@ interface Typed {
   /** A leg whose label contradicts the state directory. */
   readonly contradiction: string | null;
   readonly writeCount: number;
+  readonly stateFile: StateFile | null;
   exitCode: number | null;
 }
 
@@ -111,6 +113,7 @@ export class Succession {
       offer,
       contradiction,
       writeCount: this.#countWrites(),
+      stateFile: readRecord<StateFile>(kernel, 'm.state.json'),
       exitCode: null,
     };
     if (!isRestored || contradiction !== null || !/^(activate|check)$/.test(verb ?? '')) return;
@@ -144,12 +147,20 @@ export class Succession {
     const typed = this.#typed;
     this.#typed = null;
     if (typed === null) return;
+    if (this.#hasUpdated(typed)) this.removed();
     if (!this.exists) return isDefined(this.#kernel) ? await this.#define(typed) : undefined;
     const { words, questions } = typed.dialogue;
     if (words[0] !== 'remove') return this.#checkCommand(typed);
     if (isDefined(this.#kernel)) return;
     if (questions.length === 0) checkSilentRemoval(this.oracle.status);
     this.removed();
+  }
+
+  /** An import has replaced the state of a mirror that existed. The state file is its last write. */
+  #hasUpdated({ dialogue, stateFile }: Typed): boolean {
+    if (!this.exists || dialogue.words[0] !== 'import') return false;
+    const present = readRecord<StateFile>(this.#kernel, 'm.state.json');
+    return present !== null && !isDeepStrictEqual(present, stateFile);
   }
 
   removed(): void {
@@ -197,7 +208,7 @@ export class Succession {
     checkImport(offer, dialogue);
     const paths = pathsOf(status);
     const { peers } = offer;
-    const isContinued = !offer.hasDiverged && this.currentLegs.some((leg) => paths.includes(leg));
+    const isContinued = this.currentLegs.some((leg) => paths.includes(leg));
     for (const path of isContinued ? peers : []) {
       const offset = this.oracle.findMissedWrite(path, status.sizeBytes);
       if (offset === null) continue;
@@ -207,8 +218,10 @@ export class Succession {
       const { stdout } = await this.#session.finish(this.#machine.start(['status', 'm'], null));
       this.#protections.checkImport(peers, stdout);
     }
-    const sources = offer.hasDiverged ? paths : offer.current;
-    this.#begin(this.oracle.successor(status, sources, peers.length === paths.length), 'defined');
+    this.#begin(
+      this.oracle.successor(status, offer.current, peers.length === paths.length),
+      'defined',
+    );
     this.differences.imported(peers, status);
     this.#isStrangerToBackups = offer.isOfCopies && this.#hasBackups;
   }

@@ -1,6 +1,6 @@
 /**
- * `mirrorctl import NAME LEG…`: defines a mirror again whose state directory is lost, from the
- * labels of its legs.
+ * `mirrorctl import NAME LEG…`: defines a mirror again whose state directory is lost or
+ * outdated, from the labels of its legs.
  *
  * `mirrorctl import NAME etcd://HOST,…`: defines a mirror of another machine here, too.
  *
@@ -24,7 +24,7 @@ import { prepareLvmImport } from '../../mirror/create/import-lvm.ts';
 import { continueTakeOver, findMdMembers, prepareMdImport } from '../../mirror/create/import-md.ts';
 import { isEtcdUri } from '../../schema/etcd-uri.ts';
 import { findValidDefinition } from '../../state-dir/definition-file.ts';
-import { isMirrorName, type StatePaths } from '../../state-dir/paths.ts';
+import { checkMirrorName, isMirrorName, type StatePaths } from '../../state-dir/paths.ts';
 import { PLAIN_FLAG } from '../args/common-arguments.ts';
 import { ownPathsFor } from '../args/find-mirror.ts';
 import { warnWithoutEffect } from '../args/flags-without-effect.ts';
@@ -38,7 +38,7 @@ import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 
 export const command: Command = {
   args: [
-    { name: 'NAME', help: 'name of the new mirror', min: 1, max: 1, completes: 'nothing' },
+    { name: 'NAME', help: 'name of the mirror', min: 1, max: 1, completes: 'nothing' },
     {
       name: 'LEG',
       help: 'all legs of the mirror, or the members of an md RAID 1; with --lvm, the physical volumes with the legs and the log. As PATH or PATH@OFFSET; the partitions of a whole disk are searched',
@@ -68,7 +68,7 @@ export const command: Command = {
   examples: [
     {
       words: 'mirrorctl import home /srv/a.img /srv/b.img',
-      does: 'define a mirror again whose state directory is lost',
+      does: 'define a mirror again whose state directory is lost, or older than its legs',
     },
     {
       words: 'mirrorctl import m0 etcd://host1,host2,host3',
@@ -85,6 +85,8 @@ export const command: Command = {
   ],
   notes: [
     'Each leg has a label that names its mirror and tells which legs are the newest. The first activation compares these, and overwrites the others, so the command asks if there are any. It refuses a leg that is in use. Checksums and backups are switched on again if they were on; `status` names the other protections that were. `scan` finds the legs and prints the command.',
+    'If the mirror exists, is inactive, and is older than the legs, its definition is brought up to date, for example after the system was restored or another machine has served it. Its settings, policies and spares stay. Its log and checksums start anew, and its next backup compares everything.',
+    'Legs that were used apart from each other are refused together: import one, and add the others. The command names a leg to which a copy had not ended, and asks.',
     'If etcd has other members or addresses now, repeat the command with them on each machine. The mirror may be active, and keeps its settings.',
     'Members of an md RAID 1 (metadata 1.0 to 1.2) are used in place; one is enough. The newest by their event counts are trusted, and after a crash the bitmap says where they may differ. The mirror is read-only until --read-write, here or with `activate`. Then md’s signatures are saved in the state directory and removed.',
     'With --lvm, reads LVM’s metadata, maps each leg to PATH@OFFSET and copies the log to the state directory. The physical volumes are not changed.',
@@ -115,7 +117,8 @@ export const command: Command = {
       );
       return EXIT.ok;
     }
-    refuseExisting(paths, name);
+    if (flags.has('lvm') || flags.has('read-write')) refuseExisting(paths, name);
+    else checkMirrorName(name);
     refuseForeignLegs('import', name, words, flags.words(), environment.cwd);
     return (flags.has('lvm') ? importLvm : importLegs)(environment, paths, name, words, flags);
   },
@@ -157,6 +160,7 @@ async function importLegs(
 ): Promise<ExitCode> {
   const legs = words.map((word) => parseLeg(word, environment.cwd));
   const members = await findMdMembers(legs);
+  if (members !== null) refuseExisting(paths, name);
   const ofLvm = members === null ? ['lv', 'read-write'] : ['lv'];
   for (const flag of ofLvm.filter((one) => flags.has(one))) {
     throw usageError(`--${flag} requires --lvm`, 'add --lvm');

@@ -5,6 +5,8 @@ import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { byteCount } from '../../core/units.ts';
 import { describeContent } from '../../io/identity/device-content.ts';
+import { adviseOnFork, commandToImport, describeFork } from '../../legs/identity/import-advice.ts';
+import { adviseUpdate } from '../../legs/identity/newer-legs.ts';
 import { formatLeg } from '../../legs/leg-address.ts';
 import {
   type FoundLabel,
@@ -16,6 +18,7 @@ import {
 import type { FoundSource } from '../../legs/sources/next-commands.ts';
 import { formatPlace } from '../../schema/definition.ts';
 import { SERIAL_IS_SHARED } from '../../schema/health-record.ts';
+import { describePartial, isPartial } from '../../schema/partial-leg.ts';
 import { LACKS } from '../../status/leg-problem.ts';
 import { type Alignment, tableLines } from './text-layout.ts';
 
@@ -42,18 +45,27 @@ export function describeDevices(devices: readonly ScannedDevice[]): string[] {
 }
 
 function cellsOf(device: ScannedDevice): string[] {
-  const { path, type, sizeBytes, model, serial, isSerialShared, content, labels, usedBy } = device;
-  const [leg] = labels;
+  const { path, type, sizeBytes, model, serial, isSerialShared, content } = device;
   return [
     path,
     formatBytes(sizeBytes),
     [model, serial, isSerialShared && SERIAL_IS_SHARED].filter(Boolean).join(' ') || type,
     describeContent(content),
-    usedBy ?? (isFree(device) ? 'free' : leg === undefined ? '' : describeLabel(leg)),
+    describeUse(device),
   ].map(printable);
 }
 
-function describeLabel({ label, isKnown }: FoundLabel): string {
+function describeUse(device: ScannedDevice): string {
+  const { usedBy, labels } = device;
+  const [leg] = labels;
+  if (leg === undefined) return usedBy ?? (isFree(device) ? 'free' : '');
+  const use = usedBy ?? describeLabel(leg);
+  const age = usedBy !== null && leg.isNewer ? ', newer than the definition' : '';
+  return `${use}${age}${isPartial(leg.label) ? ', incomplete' : ''}`;
+}
+
+function describeLabel({ label, isKnown, isNewer }: FoundLabel): string {
+  if (isNewer) return `newer leg of ${label.name}`;
   return isKnown ? `was a leg of ${label.name}` : `leg of ${label.name}, not defined here`;
 }
 
@@ -67,30 +79,40 @@ export function formatSource({ text, command }: FoundSource): string[] {
 }
 
 /** What each leg lacks, and the command that defines the mirror again. */
-export function formatUnknownMirror({
-  name,
-  legs,
-  leftOut,
-  legCount,
-  sizeBytes,
-  unordered,
-  needsEtcd,
-}: UnknownMirror): string[] {
-  const words = legs.map((leg) => quoted(formatPlace(leg)));
-  if (needsEtcd) words.push('--log', 'URI');
+export function formatUnknownMirror(mirror: UnknownMirror): string[] {
+  const lines = describeLegs(`mirror ${mirror.name} is not defined here`, mirror);
+  return [...lines, ...adviseImport(mirror)].map(printable);
+}
+
+export function formatOutdatedMirror(mirror: UnknownMirror): string[] {
+  const lines = describeLegs(`the definition of ${mirror.name} is older than its legs`, mirror);
+  return [...lines, ...adviseUpdate(mirror).map(formatStep)].map(printable);
+}
+
+function describeLegs(state: string, { legs, leftOut, legCount, sides }: UnknownMirror): string[] {
   const count = legs.length + leftOut.length;
   const found =
     legCount === 1 ? 'its only leg was found' : `${count} of its ${legCount} legs were found`;
-  const wasComplete = legs.some(({ standing }) => standing !== 'unfilled');
-  const lead = wasComplete ? 'next' : 'find another leg; to import only a part of the data';
   return [
-    `mirror ${name} is not defined here; ${found}`,
+    `${state}; ${sides === undefined ? found : describeFork(sides)}`,
     ...legs.flatMap((leg) =>
       leg.standing === 'unconfirmed' ? [] : `  ${formatPlace(leg)} ${LACKS[leg.standing]}`,
     ),
+    ...legs.flatMap((leg) => (leg.partial ? `  ${describePartial(formatPlace(leg))}` : [])),
     ...leftOut.map((leg) => `  ${formatPlace(leg)} is left out: ${leg.reason}`),
+  ];
+}
+
+function adviseImport(mirror: UnknownMirror): string[] {
+  const { name, legs, sizeBytes, unordered, needsEtcd, sides } = mirror;
+  if (sides !== undefined) return adviseOnFork(name, sides).map(formatStep);
+  const words = legs.map((leg) => quoted(formatPlace(leg)));
+  if (needsEtcd) words.push('--log', 'URI');
+  const isWhole = legs.some(({ standing, partial }) => standing !== 'unfilled' && !partial);
+  const lead = isWhole ? 'next' : 'find another leg; to import only a part of the data';
+  return [
     unordered
       ? `the labels do not say which leg is current; if the log is in etcd: mirrorctl import ${name} URI; otherwise copy from the last primary: mirrorctl create ${name} ${words.join(' ')} --size ${sizeBytes} --source LEG`
-      : `${lead}: mirrorctl import ${name} ${words.join(' ')}`,
-  ].map(printable);
+      : formatStep(step(`${lead}: `, commandToImport(name, legs))),
+  ];
 }

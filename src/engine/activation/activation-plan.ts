@@ -11,9 +11,9 @@
  * `--yes` even if it is out of sync. Whatever is unknown counts as out of sync.
  */
 
-import { type Advice, command, retry, step } from '../../core/advice.ts';
+import { command, retry, step } from '../../core/advice.ts';
 import { type ByteRanges, bytesIn, commonBytes, NO_BYTES } from '../../core/byte-ranges.ts';
-import { aboutMirror, MirrorError, type Statement } from '../../core/errors.ts';
+import { aboutMirror, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { formatBytes, formatRegions } from '../../core/sizes.ts';
@@ -25,7 +25,7 @@ import {
   NO_DAMAGE,
   withUnreadable,
 } from '../../schema/damage-record.ts';
-import { formatPlace, type MirrorDefinition, type SyncIntent } from '../../schema/definition.ts';
+import type { MirrorDefinition, SyncIntent } from '../../schema/definition.ts';
 import { describePartial, isPartial } from '../../schema/partial-leg.ts';
 import { isUnfilled, type LegRecord, type StateFile } from '../../schema/recorded-state.ts';
 import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
@@ -35,7 +35,6 @@ import { isMissing, type RecognizedLegs, recognizeLegs } from '../identity/recog
 import { isNewLog } from '../log/disk-format.ts';
 import { DiskLog } from '../log/disk-log.ts';
 import type { LogArea, ResumeDecision } from '../log/log-resume.ts';
-import { byPrecedence } from './restore-state.ts';
 
 export const HINT_SOURCE = [retry('to copy everything from one leg', command`--source LEG`)];
 
@@ -370,7 +369,7 @@ function effectiveIntent(
 /** Throws if it is unknown which leg has the right data, because nothing is copied on a guess. */
 function refuseContradictions(
   input: PlanInput,
-  { stateFile, blank, contradictions, newest, verdicts, outdated, maybeExchanged }: RecognizedLegs,
+  { stateFile, blank, contradictions, newest, verdicts, maybeExchanged }: RecognizedLegs,
 ): void {
   const { definition, log } = input;
   const { name, logIntent, legs } = definition;
@@ -394,7 +393,6 @@ function refuseContradictions(
             step(`${quoted(path)} has the newest data`),
             retry('to copy it', command`--source ${String(newest)}`),
           ];
-    if (outdated.length > 0) throw outdatedError(input, message, hint);
     throw new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
   }
   const stale = stateFile?.legs.find(
@@ -408,34 +406,6 @@ function refuseContradictions(
   );
   const hint = [...HINT_SOURCE, retry('if the log is right', command`--accept-log`)];
   throw new MirrorError('LEG_CHANGED', message, { mirror: name, path: log.path }, hint);
-}
-
-/** The labels are newer than the state directory. `others`: further ways, after the one that loses no data. */
-export function outdatedError(
-  {
-    definition: { name, uuid, legs },
-    found,
-    offline,
-  }: Pick<PlanInput, 'definition' | 'found' | 'offline'>,
-  message: string | Statement,
-  others: Advice = [],
-): MirrorError {
-  const labelled = legs.flatMap((place, leg) => {
-    const one = found[leg] ?? offline?.[leg];
-    return one?.label?.mirror === uuid ? [{ ...one, label: one.label, place }] : [];
-  });
-  const [newest] = labelled.toSorted(byPrecedence);
-  // `import` refuses a leg that is too small, as one may be that the mirror has grown without.
-  const fitting = labelled
-    .filter(({ label }) => label.sizeBytes >= (newest?.label.sizeBytes ?? 0))
-    .filter(({ isShort }) => !isShort || newest?.isShort)
-    .map(({ place }) => formatPlace(place));
-  const again = step(
-    'to define the mirror again from its legs: ',
-    command`mirrorctl remove ${name}`,
-    command`mirrorctl import ${name} ${fitting}`,
-  );
-  return new MirrorError('LEG_CHANGED', message, { mirror: name }, [again, ...others]);
 }
 
 /** The state file outranks the mark, which stays if the next label cannot be written. */

@@ -354,7 +354,7 @@ function promoteLeg(
 }
 
 /** `leg:N` follows its leg to another index; without the leg it becomes the default policy. */
-function adjustReadPolicy(
+export function adjustReadPolicy(
   { legs: before, readPolicy }: MirrorDefinition,
   after: readonly LegDefinition[],
 ): ReadPolicy {

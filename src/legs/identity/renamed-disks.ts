@@ -78,6 +78,12 @@ function listDisks(): ListedDisk[] {
 
 const isOnBus = ({ stat }: ListedDisk): boolean => canBeUnplugged(deviceNumber(stat.rdev));
 
+export function listDisksOnBus(): string[] {
+  return listDisks()
+    .filter(isOnBus)
+    .map(({ path }) => path);
+}
+
 function mayHaveIdentity(disk: ListedDisk, identity: string | null): boolean {
   const found = legIdentity(disk.stat);
   // Then only the label can tell. NBD, loop and dm devices may be waiting for this mirror.

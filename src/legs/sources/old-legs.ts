@@ -5,17 +5,17 @@
 
 import path from 'node:path';
 import { type Advice, command, type Step, step } from '../../core/advice.ts';
-import { attempt, expected, MirrorError } from '../../core/errors.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
 import { byteCount } from '../../core/units.ts';
 import { areUnordered } from '../../engine/identity/judge-leg.ts';
 import { identityAt } from '../../io/identity/device-identity.ts';
-import { formatPlace, type LegPlace } from '../../schema/definition.ts';
+import type { LegPlace } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { listMirrors } from '../../state-dir/definition-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { findOnlineLegs } from '../examine-legs.ts';
+import { commandToImport } from '../identity/import-advice.ts';
 import { rangesInUse } from '../identity/legs-in-use.ts';
-import { refusePlainLegs } from '../leg-address.ts';
 import { scanStorage } from '../scan-storage.ts';
 import { placeOfData } from './source-data.ts';
 
@@ -48,11 +48,10 @@ async function stepToImport(paths: StatePaths, given: readonly OldLeg[]): Promis
     const sentence = `to go on with the mirror ${label.name}, if its log is in etcd: `;
     return step(sentence, command`mirrorctl import ${name} URI`);
   }
-  const plain = attempt(() => refusePlainLegs(legs, false)).ok ? [] : ['--plain'];
   const lack = legs.length < label.legs.length ? ', also name its other legs if you have them' : '';
   return step(
     `to go on with the mirror ${label.name}, which is not defined here${lack}: `,
-    command`mirrorctl import ${name} ${legs.map(formatPlace)} ${plain}`,
+    commandToImport(name, legs),
   );
 }
 

@@ -60,7 +60,7 @@ export async function prepareCreation(
   options: CreateOptions,
   settings: readonly SettingPair[] = [],
 ): Promise<PlannedCreation> {
-  refuseExisting(paths, options.name);
+  if (!options.isUpdate) refuseExisting(paths, options.name);
   const mirror = await planMirror(paths, options);
   refuseUnfit(settings, mirror.definition);
   await refuseUnfitServers(options.legs, options.readOnly);
@@ -157,7 +157,7 @@ function afterStore(error: MirrorError, { name, log }: MirrorDefinition): Mirror
 }
 
 /** A log that existed before is not locked yet, and stays as it is. */
-function writeNewLog(
+export function writeNewLog(
   { log, sizeBytes, regionSizeBytes }: MirrorDefinition,
   makes: readonly NewFile[],
 ): void {

@@ -1,9 +1,10 @@
-/** Reads which mirror legs belong to, from their labels, to define the mirror again. */
+/** Reads which mirror legs belong to, from their labels, to define the mirror again or bring it up to date. */
 
 import { command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { byteCount } from '../../core/units.ts';
 import { orderComparison } from '../../daemon/check/check-recorder.ts';
+import { findSides } from '../../engine/activation/label-order.ts';
 import { byPrecedence, isCurrent, standingOf } from '../../engine/activation/restore-state.ts';
 import { wholeOf } from '../../engine/changes/last-copy.ts';
 import { areUnordered, isOriginal } from '../../engine/identity/judge-leg.ts';
@@ -13,12 +14,20 @@ import {
   formatLosses,
   joinLosses,
 } from '../../legs/examine-legs.ts';
+import { adviseOnFork, describeFork } from '../../legs/identity/import-advice.ts';
 import { describeLock } from '../../legs/identity/legs-in-use.ts';
 import { commandToRead } from '../../legs/leg-address.ts';
 import { returnsByItself } from '../../legs/open-legs.ts';
 import { placeOfData } from '../../legs/sources/source-data.ts';
 import { formatPlace, isSameLeg, type LegDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
+import { descendsFrom } from '../../schema/lineage.ts';
+import {
+  describePartial,
+  isPartial,
+  PARTIAL,
+  partialSourceIncident,
+} from '../../schema/partial-leg.ts';
 import { restoreProtections } from '../../schema/settings/protections.ts';
 import type { SettingPair } from '../../schema/settings/setting-rules.ts';
 import { NO_TROUBLE } from '../../schema/trouble-record.ts';
@@ -30,6 +39,16 @@ import { LACKS } from '../../status/leg-problem.ts';
 import { type PlannedCreation, prepareCreation } from './create-mirror.ts';
 import { explainMdMember } from './md-member.ts';
 import type { CreateOptions } from './plan-mirror.ts';
+import {
+  type ImportedFacts,
+  isRecorded,
+  type PlannedStorage,
+  prepareUpdate,
+  readStoredMirror,
+  refuseUpdate,
+  type StoredMirror,
+  withStoredChoices,
+} from './update-definition.ts';
 
 interface LabelledLeg {
   readonly leg: LegDefinition;
@@ -48,37 +67,36 @@ const COMPARED =
 const COPIES =
   'the newest legs are not on their original files or disks, so this is a new mirror, with backups of its own';
 
-/** Changes nothing. Throws USAGE, LEG_GIVEN_TWICE, LEG_TOO_SMALL or LEG_LOCKED. */
+/** Changes nothing. Throws USAGE, MIRROR_EXISTS, LEG_CHANGED, LEG_GIVEN_TWICE, LEG_TOO_SMALL or LEG_LOCKED. */
 export async function prepareImport(
   paths: StatePaths,
   name: string,
   places: readonly LegDefinition[],
 ): Promise<PlannedImport> {
-  const legs = await Promise.all(places.map(readLabel));
-  refuseMixture(name, legs);
-  refuseShared(name, legs);
+  const stored = readStoredMirror(paths, name);
+  const legs = await readLegs(paths, name, places, stored);
   const source = legs.toSorted(byPrecedence)[0] as LabelledLeg;
   const current = legs.filter(({ label, identity }) => isCurrent(label, identity, source.label));
   // Where the medium proves nothing, another name says that the original lives on.
   const originals = current.filter(
     ({ label, identity }) => isOriginal(label, identity) ?? label.name === name,
   );
-  const isCopy = originals.length === 0;
-  // A change of an inactive mirror reaches only some labels of a generation.
-  const labelled = [source, ...current].flatMap(({ label }) => label.protections ?? []);
-  const { settings, incidents } = restoreProtections(
-    name,
-    new Date().toISOString(),
-    labelled.length === 0 ? undefined : labelled.join(' '),
-  );
+  const isCopy = originals.length === 0 && stored === null;
+  const imported = readProtections(name, source, current);
   // A new mirror has no state file that could say which legs are stale.
   const given = legs.map(
     (one): LabelledLeg =>
       isCopy && !current.includes(one) ? { ...one, leg: { ...one.leg, stage: 'joining' } } : one,
   );
-  const mirror = await prepareUsable(paths, optionsOf(name, given, source, isCopy), settings);
-  const { definition } = mirror;
-  const voters = (isCopy ? current : originals).map(({ leg }) => leg.path);
+  const labelled = optionsOf(name, given, source, isCopy);
+  const options = stored === null ? labelled : withStoredChoices(paths, stored, labelled);
+  const mirror = await prepareUsable(paths, options, imported.settings);
+  const storage =
+    stored === null
+      ? prepareNew(paths, mirror, imported)
+      : await prepareUpdate(paths, stored, mirror, imported);
+  const { definition } = storage;
+  const voters = (originals.length === 0 ? current : originals).map(({ leg }) => leg.path);
   const comparison = orderComparison(definition, null, wholeOf(definition), voters);
   const writeRecords = (): void => {
     // It is unknown what was written since these were.
@@ -86,25 +104,111 @@ export async function prepareImport(
       removeFile(filePath(paths, name, kind));
     makeDirectory(paths.stateDir);
     if (current.length > 1) writeCheckReport(paths, name, comparison);
-    TROUBLE.write(paths, name, { ...NO_TROUBLE, uuid: definition.uuid, incidents });
   };
   return {
     ...mirror,
-    loss: joinLosses(
-      ...describeMembers(legs, source.label),
-      ...describeStandings(legs, source.label, mirror.losses),
-      formatLosses(mirror.losses),
-      mirror.forgotten,
-    ),
+    definition,
+    loss: joinLosses(...describeLosses(legs, source.label, mirror), ...storage.questions),
     notes: [
       ...(current.length > 1 ? [COMPARED] : []),
       ...(isCopy ? [COPIES] : []),
       ...mirror.locked.map(describeLock),
+      ...storage.notes,
+    ],
+    apply: () => storage.apply(writeRecords),
+  };
+}
+
+/** Refuses legs that do not make one mirror, or cannot replace the `stored` one. */
+async function readLegs(
+  paths: StatePaths,
+  name: string,
+  places: readonly LegDefinition[],
+  stored: StoredMirror | null,
+): Promise<LabelledLeg[]> {
+  const legs = await Promise.all(places.map(readLabel)).catch(expected);
+  if (legs instanceof MirrorError) {
+    if (stored === null) throw legs;
+    // Scripts go by this code when they import a mirror only if it is missing.
+    const message = `mirror ${name} already exists, and ${legs.message}`;
+    const hint = [
+      step('use another name'),
+      step('to look for newer legs: ', command`mirrorctl scan`),
+    ];
+    throw new MirrorError('MIRROR_EXISTS', message, { mirror: name }, hint, legs);
+  }
+  refuseMixture(name, legs);
+  const sides = findSides(legs.map(({ label }) => label));
+  if (stored !== null) refuseUpdate(paths, stored, sides);
+  refuseShared(name, legs);
+  if (sides.length === 1) return legs;
+  const listed = sides.map((side) => ({
+    legs: legs
+      .filter(({ label }) => descendsFrom(side, label))
+      .sort(byPrecedence)
+      .map(({ leg }) => leg),
+    isRecorded: isRecorded(stored, side),
+  }));
+  const message = describeFork(listed);
+  const looks = listed.map(({ legs: [leg] }) => commandToRead(leg as LegDefinition));
+  const hint = [
+    ...adviseOnFork(name, listed),
+    step(`to look at them first: ${looks.join(', and ')}`),
+  ];
+  throw new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
+}
+
+function readProtections(
+  name: string,
+  source: LabelledLeg,
+  current: readonly LabelledLeg[],
+): ImportedFacts {
+  const at = new Date().toISOString();
+  // A change of an inactive mirror reaches only some labels of a generation.
+  const labelled = [source, ...current].flatMap(({ label }) => label.protections ?? []);
+  const names = labelled.length === 0 ? undefined : labelled.join(' ');
+  const { settings, incidents } = restoreProtections(name, at, names);
+  if (!isPartial(source.label)) return { newest: source.label, settings, incidents };
+  const others = incidents.filter(({ path }) => path !== PARTIAL);
+  const partial = partialSourceIncident(source.leg.path, at);
+  return { newest: source.label, settings, incidents: [partial, ...others] };
+}
+
+/** For a mirror that the state directory does not know. */
+function prepareNew(
+  paths: StatePaths,
+  mirror: PlannedCreation,
+  { settings, incidents }: ImportedFacts,
+): PlannedStorage {
+  const { definition } = mirror;
+  const trouble = { ...NO_TROUBLE, uuid: definition.uuid, incidents };
+  return {
+    definition,
+    questions: [],
+    notes: [
       ...settings.map(([key]) => `${key} are switched on again`),
       ...incidents.map(({ text }) => text),
     ],
-    apply: () => mirror.apply(writeRecords),
+    apply: (writeRecords) =>
+      mirror.apply(() => {
+        writeRecords();
+        TROUBLE.write(paths, definition.name, trouble);
+      }),
   };
+}
+
+function describeLosses(
+  legs: readonly LabelledLeg[],
+  newest: LegLabel,
+  { losses, forgotten }: PlannedCreation,
+): (string | null)[] {
+  return [
+    ...legs.flatMap(({ leg, label }) => (isPartial(label) ? describePartial(leg.path) : [])),
+    ...describeMembers(legs, newest),
+    ...describeStandings(legs, newest, losses),
+    formatLosses(losses),
+    forgotten,
+  ];
 }
 
 /** Refuses the legs that the first activation would leave out, because they would then miss writes. */

@@ -101,6 +101,8 @@ export interface CreateOptions extends Policies {
   readonly source: number | null;
   /** The caller fills the source, so its present data decides nothing. */
   readonly isSourceReplaced?: boolean;
+  /** The mirror exists, and the caller replaces its files (update-definition.ts). */
+  readonly isUpdate?: boolean;
 }
 
 export interface NewMirror extends SourceFindings {

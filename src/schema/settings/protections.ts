@@ -60,11 +60,16 @@ const OBSOLETE = 'hints';
 /** Stands for the record of a rollback that is not complete. */
 const MIXED = 'mixed';
 
+/** By the `protections` of a label; one of version 1 cannot say. */
+export const mayBeRollingBack = (labelled: string | undefined): boolean =>
+  labelled?.split(' ').includes(MIXED) ?? true;
+
+export const hasDamageRecord = ({ lost = [], legs }: StateFile): boolean =>
+  lost.length > 0 || legs.some(({ damage }) => damage && namesBytes(damage));
+
 /** The `protections` of a label. */
 export function formatProtections(names: readonly string[], stateFile: StateFile): string {
-  const { lost, legs } = stateFile;
-  const isDamaged = lost?.length || legs.some(({ damage }) => damage && namesBytes(damage));
-  return [...new Set([...names, ...(isDamaged ? [DAMAGE] : [])])].join(' ');
+  return [...new Set([...names, ...(hasDamageRecord(stateFile) ? [DAMAGE] : [])])].join(' ');
 }
 
 /** The names of those that are on, or that an incident still calls missing. */

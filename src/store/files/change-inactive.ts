@@ -15,11 +15,7 @@ import type {
   ChangeRequest,
   LengthenedFile,
 } from '../../daemon/control/protocol/change-plan.ts';
-import {
-  isUnusedLog,
-  outdatedError,
-  planNextActivation,
-} from '../../engine/activation/activation-plan.ts';
+import { isUnusedLog, planNextActivation } from '../../engine/activation/activation-plan.ts';
 import type { LegSyncState, MirrorChange } from '../../engine/changes/change-rules.ts';
 import { clearedPlace, findLegIndex, previousLegs } from '../../engine/changes/change-rules.ts';
 import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
@@ -130,7 +126,7 @@ async function readMirror(
   const legs = recognizeLegs(seen, read.value, found, offline);
   const { stateFile, outdated } = legs;
   if (outdated.length > 0 && !isMove) {
-    throw outdatedError({ definition, found, offline }, `${name}: ${outdated.join('; ')}`);
+    throw new MirrorError('LEG_CHANGED', `${name}: ${outdated.join('; ')}`, { mirror: name });
   }
   return {
     definition,

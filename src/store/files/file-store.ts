@@ -7,7 +7,7 @@ import { MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { askDaemon, requireAnswer } from '../../daemon/control/client.ts';
 import type { ChangePlan, ChangeRequest } from '../../daemon/control/protocol/change-plan.ts';
-import { eraseLabels } from '../../legs/examine-legs.ts';
+import { eraseLabels, joinLosses } from '../../legs/examine-legs.ts';
 import type { LegPlace, MirrorDefinition, Policies } from '../../schema/definition.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { isOfLaterVersion } from '../../state-dir/json-file.ts';
@@ -25,6 +25,7 @@ import type {
   RecognizedLeg,
 } from '../mirror-store.ts';
 import { recognizeLegAt } from './moved-legs.ts';
+import { explainIfOutdated, findUnknownLegs } from './outdated-definition.ts';
 import { observeFacts, readFacts } from './read-facts.ts';
 
 /** The daemon finishes requests in flight and flushes the legs before it changes the mirror. */
@@ -64,7 +65,16 @@ export class FileStore implements MirrorStore {
       throw new MirrorError('USAGE', message, {}, hint);
     }
     const { prepareActivation } = await import('./prepare-activation.ts');
-    return await prepareActivation(request, lock);
+    const unknownLegs =
+      request.source === null ? [] : await findUnknownLegs(this.#paths, this.#definition);
+    const prepared = await prepareActivation(request, lock).catch((error) => this.#explain(error));
+    if (request.readOnly ?? this.#definition.readOnly)
+      return { ...prepared, notes: [...prepared.notes, ...unknownLegs] };
+    return { ...prepared, loss: joinLosses(...unknownLegs, prepared.loss) };
+  }
+
+  async #explain(error: unknown): Promise<never> {
+    throw await explainIfOutdated(this.#paths, this.#definition, error);
   }
 
   recognizeLeg(place: LegPlace): Promise<RecognizedLeg | null> {
@@ -76,7 +86,11 @@ export class FileStore implements MirrorStore {
     const { name } = this.#definition;
     if (findDaemon(this.#paths, name) === null) {
       const { prepareInactiveChange } = await import('./change-inactive.ts');
-      return await prepareInactiveChange(this.#paths, name, request);
+      return await prepareInactiveChange(this.#paths, name, request).catch((error) => {
+        if (error instanceof MirrorError && error.code === 'LEG_CHANGED')
+          return this.#explain(error);
+        throw error;
+      });
     }
     const socket = filePath(locateSockets(this.#paths, name), name, 'controlSocket');
     const change = async (confirmed: ChangePlan | null): Promise<ChangePlan> => {

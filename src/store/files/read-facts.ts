@@ -44,6 +44,7 @@ import { readStateFile } from '../../state-dir/state-file.ts';
 import type { MirrorFacts, Prediction } from '../mirror-store.ts';
 import { findForeignLegs, refuseWithoutSource } from './leave-out-legs.ts';
 import { followDisks } from './moved-legs.ts';
+import { findOutdated } from './outdated-definition.ts';
 import { readLogArea } from './read-log-device.ts';
 import { predictSums } from './sums-file.ts';
 import { findTouchedLegs, touchedError } from './touched-legs.ts';
@@ -59,6 +60,32 @@ export async function readFacts(
   paths: StatePaths,
   defined: MirrorDefinition,
   examine: typeof examineLegs = examineLegs,
+): Promise<MirrorFacts> {
+  const facts = await readAsDefined(paths, defined, examine);
+  const { definition, plan, faults } = facts;
+  if (plan.ok && faults[plan.value.primary] === null) return facts;
+  const answering = definition.legs.filter((_, leg) => faults[leg]?.code !== 'unreachable');
+  const outdated = await findOutdated(paths, defined, answering);
+  if (outdated === null) return facts;
+  const error = outdated.explain(plan.ok ? null : plan.error);
+  return {
+    ...facts,
+    plan: reject(error),
+    primary: null,
+    withoutPrimary: [],
+    remains: undefined,
+    touched: null,
+    outdated: [...(facts.outdated ?? []), ...outdated.unknownLegs],
+    predict: () => {
+      throw error;
+    },
+  };
+}
+
+async function readAsDefined(
+  paths: StatePaths,
+  defined: MirrorDefinition,
+  examine: typeof examineLegs,
 ): Promise<MirrorFacts> {
   const stored = readStateFile(paths, defined);
   const recorded = stored.ok ? stored.value : null;

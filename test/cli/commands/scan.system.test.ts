@@ -67,6 +67,7 @@ test('scan lists the images in a directory, their content and users, and what is
       },
     ],
     mirrors: [],
+    outdated: [],
     sources: [],
   });
 });

@@ -229,7 +229,7 @@ test('a newer label counts on a leg that older state calls offline', async () =>
     expect(await m.errorOf(line), line).toContain('was used after the state file was written');
   }
   const { action } = (await m.mirror.status()).attention;
-  expect(action).toContain(`mirrorctl import m ${m.mirror.legs.join(' ')}`);
+  expect(action).toContain(`mirrorctl import m ${m.file('b')};`);
 });
 
 test('import says that damage was known', async () => {

@@ -134,10 +134,11 @@ test('a half that has run alone can be looked at, and is overwritten only after 
   await mirror.do('deactivate', 'm', '--yes');
   fs.rmSync(mirror.stateDir, { recursive: true });
   expect((await mirror.run('import', 'm', first, second)).stderr).toMatch(
-    /used apart from the other legs.*losetup --find --show --read-only \S+1\.img \[CONFIRMATION_NEEDED/,
+    /used apart from each other.*LEG_CHANGED.*losetup --find --show --read-only \S+1\.img/,
   );
-  await mirror.do('import', 'm', first, second, '--yes');
+  await mirror.do('import', 'm', first, '--yes');
   await mirror.activate();
+  await mirror.do('leg', 'add', 'm', second, '--yes');
   await mirror.inSync();
   expect(fs.readFileSync(second)[0]).toBe(0xbb);
 });
