@@ -7,6 +7,7 @@ import { EXIT, MirrorError } from '../../core/errors.ts';
 import { defaultRegionBytes, RegionGeometry } from '../../core/region-geometry.ts';
 import {
   formatBytes,
+  formatCount,
   formatLegCount,
   formatRegions,
   parseSeconds,
@@ -165,7 +166,14 @@ function report(
   printAnswer(environment, flags, documentOf(model.geometry, totals, [first, last], failed), [
     ...(failed === null ? [] : [formatSeedResult(failed)]),
     `${seeds}: ${totals.describe()}`,
+    // The error that follows a violation is its verdict.
+    ...(failed === null ? [describeSuccess(totals, flags)] : []),
   ]);
+}
+
+function describeSuccess({ crashStates }: SimulationTotals, flags: Flags): string {
+  const passed = `Passed: no write was lost in ${formatCount(crashStates)} crashes.`;
+  return flags.has('minutes') ? passed : `${passed} To try more, add --minutes 10.`;
 }
 
 /** Scripts may still use `sidecar`, the earlier name of the state file. */

@@ -45,11 +45,12 @@ describe('sim', () => {
   test('--seed runs one seed and prints a summary', async () => {
     const { code, out, aside } = await bench.run('sim', '--seed', '7', ...SMALL);
     expect({ code, aside }).toEqual({ code: 0, aside: '' });
-    const [model, summary] = out.split('\n');
+    const [model, summary, verdict] = out.split('\n');
     expect(model).toBe('2 legs of 16 KiB, disk log: 4 regions of 4 KiB');
     expect(summary).toMatch(
       /^seed 7: runs: 1, with faults: [01]; distinct crashes: \d+; engine steps: /,
     );
+    expect(verdict).toMatch(/^Passed: no write was lost in [\d,]+ crashes\. .*--minutes 10\.$/);
   });
 
   test('the same seed has the same result', async () => {
