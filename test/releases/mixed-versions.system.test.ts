@@ -15,6 +15,7 @@ import { scratchDirectory } from '../scratch-directory.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 import { buildRelease } from './built-release.ts';
 import { Machine, until } from './machine.ts';
+import { newestSince } from './releases.ts';
 import { LAST_WRITE, NEW_DATA, OLD_DATA, REGION_BYTES, SIZE_BYTES } from './stored-case.ts';
 import { parseLines } from './stored-mirror.ts';
 
@@ -122,6 +123,18 @@ for (const [one, other] of [
       testUnless(noEtcd)('the second takes over from the first, and recovers its stale leg', () =>
         takeOver(one.program, other.program),
       );
+  });
+}
+
+// Machines are upgraded one by one, so either side may be a release behind.
+// For a log in etcd, see rolling-upgrade.system.test.ts.
+for (const release of newestSince('e05e2fd')) {
+  const { program, reason } = await buildRelease(release);
+  describeUnless(reason)(`with release ${release}`, () => {
+    test('a current daemon uses its leg servers, one of which is upgraded', () =>
+      useLegServers(MIRRORCTL, program));
+    test('its daemon uses current leg servers, one of which is downgraded', () =>
+      useLegServers(program, MIRRORCTL));
   });
 }
 
