@@ -68,7 +68,8 @@ class Hosts {
     expect(exitCode, `${command}\n${all}`).toBe(expectedCode);
     const [, leg] = /^mirrorctl leg serve (\S+)/.exec(command) ?? [];
     if (leg !== undefined) {
-      const scanned = await this.run(host, `mirrorctl scan ${leg}`);
+      // On a host that has a definition with this leg, `scan` names the mirror instead of the process.
+      const scanned = await this.run('observer', `mirrorctl scan ${leg}`);
       const [, pid] = /process (\d+)/.exec(scanned) ?? [];
       expect(pid, scanned).toBeDefined();
       this.#legServers.set(host, Number(pid));
@@ -218,6 +219,7 @@ testUnless(missing('openssl') ?? missing('nbdcopy'))(
     await run(failBack.flat());
     expect([await firstLine('a.img'), await firstLine('b.img')]).toEqual(['host2', 'host2']);
     await hosts.run('host1', 'mirrorctl wait m0 --until healthy');
+    expect(await hosts.run('host1', 'mirrorctl set m0')).toMatch(/^degraded +no /m);
   },
 );
 
