@@ -245,6 +245,17 @@ export function tryOrNull<Value>(call: () => Value): Value | null {
 export const isEtcdAway = ({ code }: Pick<MirrorError, 'code'>): boolean =>
   code === 'LOG_UNREACHABLE' || code === 'LOG_NO_QUORUM';
 
+const OF_DAMAGED_LOG: readonly MirrorErrorCode[] = [
+  'LOG_MAGIC_MISSING',
+  'LOG_VERSION_UNSUPPORTED',
+  'LOG_REGION_COUNT_UNSAFE',
+  'LOG_GEOMETRY_MISMATCH',
+];
+
+/** The header of the log is invalid, or not that of the mirror's log. */
+export const isOfDamagedLog = ({ code }: Pick<MirrorError, 'code'>): boolean =>
+  OF_DAMAGED_LOG.includes(code);
+
 export const isOfLegOrLog = ({ code }: MirrorError): boolean => code in OF_LEGS_AND_LOGS;
 
 /** The user was asked before a loss of data, and has answered no. */

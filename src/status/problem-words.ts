@@ -6,7 +6,8 @@
  */
 
 import { type Attention, command, step } from '../core/advice.ts';
-import { isEtcdAway, type MirrorError } from '../core/errors.ts';
+import { isEtcdAway, isOfDamagedLog, type MirrorError } from '../core/errors.ts';
+import { quoted } from '../core/printable.ts';
 import { logPlaceOf } from '../schema/definition.ts';
 import type { ProblemId } from '../schema/status/diagnosis.ts';
 import { backupAttention, findBackupProblem } from './backup-problem.ts';
@@ -199,17 +200,22 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
   'activation-refused': {
     headline: 'The mirror cannot be activated',
     step: 'remove the cause, then activate the mirror',
-    describe: ofStore(({ plan, touchedLegs: [leg] }) => {
+    describe: ofStore(({ definition: { name }, plan, touchedLegs: [leg] }) => {
       if (plan.ok) return null;
       const { code, message, advice } = plan.error;
       if (leg !== undefined)
         return { status: message, action: advice, headline: 'LEG may have been changed', leg };
+      if (isOfDamagedLog({ code })) {
+        const verify = `to see how to repair it: mirrorctl log verify ${quoted(name)}`;
+        return { status: message, action: advice, headline: 'The log is damaged', step: verify };
+      }
       // Then another machine may be using it.
       const isOfEtcd = isEtcdAway({ code });
       return {
         status: message,
         action: advice,
         headline: isOfEtcd ? 'etcd cannot be used' : undefined,
+        step: `to see why: mirrorctl activate ${quoted(name)} --dry-run`,
       };
     }),
   },

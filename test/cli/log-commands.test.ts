@@ -130,9 +130,9 @@ describe('log dump of a file that is not a log', () => {
 
   test('log diff says so of each such file', async () => {
     fs.writeFileSync(bench.at('notes'), 'shopping list\n');
-    fs.writeFileSync(bench.at('vm'), Buffer.from('KDMV'.padEnd(4096, '\0')));
+    fs.writeFileSync(bench.at('vm'), Buffer.from('XFSB'.padEnd(4096, '\0')));
     const { aside } = await bench.log('diff', 'notes', 'vm');
-    expect(aside).toMatch(/^notes is not a dirty log.*text.*\nvm is not a dirty log.*vmdk/);
+    expect(aside).toMatch(/^notes is not a dirty log.*text.*\nvm is not a dirty log.*XFS/);
   });
 
   test('calls zeroes a log that is not written yet, without a warning', async () => {
@@ -149,8 +149,8 @@ describe('log dump of a file that is not a log', () => {
     async (verb) => {
       await bench.run('create', 'f', 'f1.img', 'f2.img', '--size', '8M');
       fs.writeFileSync(bench.at('notes'), 'a rather long shopping list\n');
-      fs.writeFileSync(bench.at('vm'), Buffer.from('KDMV'.padEnd(4096, '\0')));
-      const kinds = { 'f1.img': 'a leg of the mirror f', notes: 'text', vm: 'a vmdk image' };
+      fs.writeFileSync(bench.at('vm'), Buffer.from('XFSB'.padEnd(4096, '\0')));
+      const kinds = { 'f1.img': 'a leg of the mirror f', notes: 'text', vm: 'an XFS file system' };
       for (const [file, kind] of Object.entries(kinds)) {
         const { out } = await bench.log(verb, file, '--size', '1M', '--region-size', '512k');
         expect(out).toContain(`it looks like ${kind}\n`);

@@ -115,7 +115,7 @@ describe('a receipt', () => {
     const { comparedRegions } = (await bench.json('verify', LOG, '--legs', 'a.img', 'b.img'))
       .report;
     expect(comparedRegions).toBe(128);
-    expect(ran.out).toContain(`(${128 - comparedBytes / REGION} of 128 regions compared)`);
+    expect(ran.out).toContain(`\n${128 - comparedBytes / REGION} of 128 regions compared\n`);
   });
 
   test('is ignored if the legs have changed since', async () => {

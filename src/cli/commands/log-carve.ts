@@ -19,6 +19,7 @@ import {
 } from '../../forensics/log/log-carve.ts';
 import { excerptBytes, type MirrorFacts, NO_FACTS } from '../../forensics/log/log-excerpt.ts';
 import { identityAt } from '../../io/identity/device-identity.ts';
+import { findPackedError, PACKED_HEAD_BYTES } from '../../io/identity/packed-file.ts';
 import { writeNewFile } from '../../io/open/create-files.ts';
 import { openReadOnly, type ReadOnlyFile } from '../../io/open/read-only-file.ts';
 import { parseLeg } from '../../legs/leg-address.ts';
@@ -26,6 +27,7 @@ import { type Found, findInVolumes } from '../../legs/sources/volumes.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
+import { isSavedDump, notForDump } from '../log/saved-dump.ts';
 import { printAnswer } from '../output/print-answer.ts';
 import { ByteRate, PROGRESS_FLAG, Progress } from '../output/progress.ts';
 
@@ -67,6 +69,7 @@ export const command: Command = {
       ...{ name: 'carve', subject: image, doing: 'searching' },
     });
     try {
+      if (start.offsetBytes === 0) refuseUnlessRaw(file, image);
       const volumes = findPhysicalVolumes(file, start);
       const lvm = volumes[0]?.value ?? null;
       if (flags.has('lvm') && volumes.every(({ value }) => value.pv === null)) {
@@ -94,6 +97,12 @@ export const command: Command = {
     }
   },
 };
+
+function refuseUnlessRaw(file: ReadOnlyFile, shown: string): void {
+  if (isSavedDump(file)) throw notForDump(shown);
+  const error = findPackedError('LOG_READ_FAILED', file.path, file.read(0, PACKED_HEAD_BYTES));
+  if (error !== null) throw error;
+}
 
 /** A pipe can be opened only once, so only a file or disk is searched for partitions. */
 function findPhysicalVolumes(file: ReadOnlyFile, start: LegPlace): Found<LvmEvidence>[] {

@@ -4,7 +4,9 @@ import { EXIT } from '../../core/errors.ts';
 import type { AgreementRun } from '../../forensics/log/legs-against-log.ts';
 import { type ExaminedLog, examine } from '../../forensics/log/log-excerpt.ts';
 import { planRepair } from '../../forensics/log/log-repair.ts';
+import { withWayToRestore } from '../../state-dir/last-log.ts';
 import { fileFlag } from '../args/common-arguments.ts';
+import { statePathsFor } from '../args/find-mirror.ts';
 import { type Flags, usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -54,7 +56,12 @@ export const command: Command = {
     const runs = await runsFor(environment, log, examined, input.all('LEG'), flags);
     const setClean = flags.has('set-clean');
     const plan = planRepair(examined, { runs, setClean, init: flags.has('init-log') });
-    if (!plan.ok) throw plan.error;
+    if (!plan.ok) {
+      const { definition } = log;
+      if (definition === null) throw plan.error;
+      const paths = statePathsFor(environment, flags, definition.name);
+      throw withWayToRestore(plan.error, paths, definition);
+    }
     const loss = `${log.place.shown} will be changed: the next activation copies different regions`;
     const { place, excerpt } = log;
     await changeLog(environment, flags, { place, excerpt, ...plan.value, loss });

@@ -3,9 +3,8 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { attempt, EXIT, MirrorError } from '../../core/errors.ts';
-import { HINT_UPGRADE, LaterVersion } from '../../core/format-versions.ts';
-import { describeFault, JsonFault, readEditedJson } from '../../core/json-reader.ts';
 import { restoredLog } from '../../forensics/log/log-dump.ts';
+import { findPackedFile } from '../../io/identity/packed-file.ts';
 import { writeNewFile } from '../../io/open/create-files.ts';
 import { readDocument } from '../../io/open/read-bounded.ts';
 import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
@@ -14,6 +13,7 @@ import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
 import { changeLog, logIfStopped } from '../log/change-log.ts';
 import { mirrorNamed, readLogBytes } from '../log/log-input.ts';
+import { parseDump } from '../log/saved-dump.ts';
 import { printAnswer } from '../output/print-answer.ts';
 
 export const command: Command = {
@@ -93,17 +93,7 @@ function readDump(file: string): Uint8Array {
     const kind = codeOf(cause) === 'EACCES' ? 'NOT_PERMITTED' : 'LOG_NOT_FOUND';
     throw new MirrorError(kind, message, { path: file }, '', cause);
   }
-  try {
-    return readEditedJson(source, restoredLog);
-  } catch (fault) {
-    if (!(fault instanceof JsonFault)) throw fault;
-    if (fault instanceof LaterVersion) {
-      const message = describeFault(file, fault);
-      throw new MirrorError('LOG_READ_FAILED', message, { path: file }, HINT_UPGRADE);
-    }
-    const at = fault.at === '' ? '' : `${fault.at} `;
-    const hint = 'give a file that log dump --json wrote';
-    const message = `${file} is not a log dump: ${at}${fault.message}`;
-    throw new MirrorError('LOG_READ_FAILED', message, { path: file }, hint);
-  }
+  const dump = attempt(() => parseDump(file, source, restoredLog));
+  if (dump.ok) return dump.value;
+  throw findPackedFile('LOG_READ_FAILED', file) ?? dump.error;
 }

@@ -1,18 +1,29 @@
 /** `mirrorctl log verify LOG [--legs [LEG…]]`: checks a dirty log or an md bitmap. */
 
+import { command as commandWords, type Word } from '../../core/advice.ts';
 import { EXIT, type ExitCode } from '../../core/errors.ts';
+import { printable } from '../../core/printable.ts';
 import { type MdBitmap, mdFindings } from '../../forensics/foreign/md-bitmap.ts';
-import { examine } from '../../forensics/log/log-excerpt.ts';
+import { examine, hasDamagedMagic } from '../../forensics/log/log-excerpt.ts';
+import {
+  describeVerdict,
+  judgeLog,
+  type VerifiedSubject,
+} from '../../forensics/log/log-verdict.ts';
 import type { LogVerification, VerifyLevel } from '../../forensics/log/log-verify.ts';
 import {
-  describeVerification,
+  describeFindings,
   isSound,
   LOG_VERIFY_SCHEMA,
   legAgeFindings,
   VERIFY_LEVELS,
   verifyLog,
 } from '../../forensics/log/log-verify.ts';
+import { isServedHere } from '../../mirror/daemon-connection.ts';
+import { readActiveOutlook } from '../../mirror/status/read-outlook.ts';
+import { adviseOnRestoring } from '../../state-dir/last-log.ts';
 import { fileFlag } from '../args/common-arguments.ts';
+import { mirrorFor, statePathsFor } from '../args/find-mirror.ts';
 import { type Flags, usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -65,6 +76,7 @@ export const command: Command = {
   ],
   notes: [
     'The levels check: header, whether this is a dirty log; geometry, whether it matches the mirror’s size; plausibility, whether the bytes around the bits are as the kernel, LVM or mirrorctl leaves them; legs, whether the bits agree with the data.',
+    'The last line says whether the log is sound, and what to do next.',
     'A log without findings can still be wrong: only comparing the legs finds wrong bits.',
     'The legs are opened read-only. They must not be in use by an active mirror or a mount.',
   ],
@@ -74,24 +86,70 @@ export const command: Command = {
   },
 
   async run(environment, input, flags): Promise<ExitCode> {
-    const log = await readLogOrLive(environment, input.optional('LOG'), flags);
-    if (log.mdBitmap !== null) return verifyMdBitmap(environment, log.mdBitmap, flags);
+    const read = await readLogOrLive(environment, input.optional('LOG'), flags);
+    const log = await withDaemonFacts(environment, flags, read);
     const words = input.all('LEG');
+    const subject = describeSubject(environment, flags, log, words);
+    if (log.mdBitmap !== null) {
+      return report(environment, flags, subject, verifyMdBitmap(log.mdBitmap, flags));
+    }
     const level = levelFrom(flags, words);
     if (level !== 'legs') {
-      return report(environment, flags, verifyLog(log.excerpt, log.facts, level, null));
+      return report(environment, flags, subject, verifyLog(log.excerpt, log.facts, level, null));
     }
     const { comparison, modifiedAtMs } = await compare(environment, log, words, flags);
     const sizeBytes = log.facts.sizeBytes ?? comparison.geometry.sizeBytes;
     const facts = { ...log.facts, sizeBytes };
     const verification = verifyLog(log.excerpt, facts, level, comparison);
     const aged = legAgeFindings(log.modifiedAtMs, modifiedAtMs, isAllClean(log));
-    return report(environment, flags, {
+    return report(environment, flags, subject, {
       ...verification,
       findings: [...verification.findings, ...aged],
     });
   },
 };
+
+/** Unlike `withOutlook`, this examines no leg. */
+async function withDaemonFacts(
+  environment: Environment,
+  flags: Flags,
+  log: LogInput,
+): Promise<LogInput> {
+  if (log.definition === null) return log;
+  const mirror = mirrorFor(environment, flags, log.definition.name);
+  if (!(await isServedHere(mirror))) return log;
+  return { ...log, facts: { ...log.facts, outlook: await readActiveOutlook(mirror) } };
+}
+
+function describeSubject(
+  environment: Environment,
+  flags: Flags,
+  { excerpt, facts, place, definition, mdBitmap, legOf, logOf }: LogInput,
+  legs: readonly string[],
+): VerifiedSubject {
+  const { magicOk, mirrorRegionCount } = examine(excerpt, facts);
+  const factFlags = Object.keys(MIRROR_FACT_FLAGS).flatMap((name) => {
+    const value = flags.value(name);
+    return value === null ? [] : [`--${name}`, value];
+  });
+  // Only a file can be repaired.
+  const file: readonly Word[] = place.kind === 'file' ? [place.shown] : commandWords`FILE`;
+  return {
+    kind: mdBitmap === null ? 'log' : 'md-bitmap',
+    log: [...(definition === null ? file : [definition.name]), ...factFlags],
+    legs,
+    mirror: definition && {
+      name: definition.name,
+      isActive: facts.outlook?.running !== undefined,
+      legCount: definition.legs.length,
+      restoring: adviseOnRestoring(statePathsFor(environment, flags, definition.name), definition),
+    },
+    partOf: legOf ?? logOf ?? null,
+    isSample: flags.has('sample'),
+    knowsSizes: mirrorRegionCount !== null,
+    isOtherContent: definition === null && !magicOk && !hasDamagedMagic(excerpt),
+  };
+}
 
 function isAllClean({ excerpt, facts }: LogInput): boolean {
   const { cleanBits } = examine(excerpt, facts);
@@ -99,21 +157,26 @@ function isAllClean({ excerpt, facts }: LogInput): boolean {
 }
 
 /** The legs of md arrays are not compared: md has its own check. */
-function verifyMdBitmap(environment: Environment, bitmap: MdBitmap, flags: Flags): ExitCode {
+function verifyMdBitmap(bitmap: MdBitmap, flags: Flags): LogVerification {
   if (flags.has('legs')) {
     const hint = 'echo check > /sys/block/mdX/md/sync_action';
     throw usageError(`--legs does not support md bitmaps: ${bitmap.path}`, hint);
   }
-  const verification: LogVerification = {
+  return {
     ...{ schema: LOG_VERIFY_SCHEMA, path: bitmap.path, level: 'plausibility' },
     findings: mdFindings(bitmap),
     ...{ comparedRegions: null, regionCount: bitmap.chunkCount },
   };
-  return report(environment, flags, verification);
 }
 
-function report(environment: Environment, flags: Flags, verification: LogVerification): ExitCode {
-  printAnswer(environment, flags, verification, describeVerification(verification));
+function report(
+  environment: Environment,
+  flags: Flags,
+  subject: VerifiedSubject,
+  verification: LogVerification,
+): ExitCode {
+  const verdict = describeVerdict(judgeLog(verification, subject)).map(printable);
+  printAnswer(environment, flags, verification, [...describeFindings(verification), ...verdict]);
   return isSound(verification.findings) ? EXIT.ok : EXIT.findings;
 }
 

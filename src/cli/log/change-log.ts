@@ -30,6 +30,7 @@ import { jsonText, printAnswer } from '../output/print-answer.ts';
 import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 import { identifyFile } from './identify-file.ts';
 import type { LogPlace } from './log-input.ts';
+import { notForDump } from './saved-dump.ts';
 
 const LOG_CHANGE_SCHEMA = 'mirrorctl.log-change/1';
 
@@ -62,6 +63,7 @@ export async function changeLog(
   flags: Flags,
   change: LogChange,
 ): Promise<void> {
+  refuseDump(change.place);
   const ranges = changedRanges(change);
   const changedBytes = ranges.reduce((sum, { length }) => sum + length, 0);
   const print = (report: Report): void =>
@@ -92,6 +94,10 @@ export async function changeLog(
   const backup = apply(environment, change, ranges, sums);
   const undo = `mirrorctl log restore ${quoted(backup)} ${quoted(formatPlace(change.place))} --yes`;
   print({ ...plan, changedBytes, backup, undo, dryRun: false });
+}
+
+function refuseDump({ kind, shown }: LogPlace): void {
+  if (kind === 'dump') throw notForDump(shown);
 }
 
 /** A sentence without full stop, if the place is known to be something else than a log. */

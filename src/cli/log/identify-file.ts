@@ -24,9 +24,7 @@ export function identifyFile(
 ): IdentifiedFile | null {
   const range = { offsetBytes, lengthBytes: excerpt.roomBytes ?? 0 };
   if (range.lengthBytes === 0) return null;
-  const inUse = attempt(() => rangesInUse(findPaths()));
-  const start = { role: 'leg', path, offsetBytes, lengthBytes: 1 } as const;
-  const used = (inUse.ok ? inUse.value : []).find((one) => overlaps(start, one));
+  const used = findUse(findPaths, path, offsetBytes);
   if (used?.role === 'leg') {
     return { what: `a leg of the mirror ${used.mirror.name}`, legOf: used.mirror.name };
   }
@@ -40,4 +38,19 @@ export function identifyFile(
   // blkid also knows the formats whose signature is at the end, as md's metadata 1.0.
   const content = readContent(path, range);
   return content.kind === 'known' ? { what: describeContent(content) } : null;
+}
+
+/** The mirror of the state directory whose log is at this place. */
+export function findMirrorOfLog(
+  findPaths: () => StatePaths,
+  { path, offsetBytes }: { readonly path: string; readonly offsetBytes: number },
+): string | undefined {
+  const used = findUse(findPaths, path, offsetBytes);
+  return used?.role === 'log' && offsetBytes === 0 ? used.mirror.name : undefined;
+}
+
+function findUse(findPaths: () => StatePaths, path: string, offsetBytes: number) {
+  const inUse = attempt(() => rangesInUse(findPaths()));
+  const start = { role: 'leg', path, offsetBytes, lengthBytes: 1 } as const;
+  return (inUse.ok ? inUse.value : []).find((one) => overlaps(start, one));
 }

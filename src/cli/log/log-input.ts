@@ -9,6 +9,9 @@
  *   NAME          the log of a defined mirror; an existing file with that name takes precedence
  *   --live NAME   the log of a running mirror, copied by its engine between two steps
  *
+ * A file may also be a dump that `log dump --json` has saved. A compressed file or the image of a
+ * virtual machine is refused.
+ *
  * Files and devices are opened read-only and without a lock. The log of a running engine can change
  * while it is read, so it is read until two consecutive reads agree.
  */
@@ -36,7 +39,9 @@ import {
   type MirrorFacts,
   NO_FACTS,
 } from '../../forensics/log/log-excerpt.ts';
+import { findPackedError, PACKED_HEAD_BYTES } from '../../io/identity/packed-file.ts';
 import { openReadOnly, type ReadOnlyFile, standardInput } from '../../io/open/read-only-file.ts';
+import { beginsAsLog } from '../../legs/identity/log-place.ts';
 import { WITH_OFFSET } from '../../legs/leg-address.ts';
 import {
   encodeStoredLog,
@@ -44,7 +49,7 @@ import {
   readExcerpt,
   readLiveExcerpt,
 } from '../../mirror/regions/read-log.ts';
-import { activeOutlook, readInactive } from '../../mirror/status/read-outlook.ts';
+import { readActiveOutlook, readInactive } from '../../mirror/status/read-outlook.ts';
 import { MIRROR_NAME_PATTERN, type MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri, type NbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
 import { findDefinition, readDefinition } from '../../state-dir/definition-file.ts';
@@ -54,6 +59,7 @@ import { type Flags, usageError } from '../args/parse-arguments.ts';
 import type { Argument, Flag } from '../command.ts';
 import { parsePastedTable } from '../dm/pasted-table.ts';
 import type { Environment } from '../environment.ts';
+import { isSavedDump, readSavedDump } from './saved-dump.ts';
 
 export const LOG_ARGUMENT: Argument = {
   name: 'LOG',
@@ -74,6 +80,8 @@ export interface LogInput {
   readonly modifiedAtMs: number | null;
   /** The file is no log, but a leg of this mirror, which is defined here. */
   readonly legOf?: string | undefined;
+  /** The file is no log, although it is at the place of this mirror's log. */
+  readonly logOf?: string | undefined;
 }
 
 /** Throws LOG_NOT_FOUND, LOG_READ_FAILED, NOT_PERMITTED or USAGE, and the errors of the flags. */
@@ -96,11 +104,24 @@ export async function readLogInput(
     const excerpt = readExcerpt(file, place.shown, place.offsetBytes, facts, givenBlock);
     const isLog = examine(excerpt, facts).magicOk;
     const mdBitmap = isLog ? null : findMdBitmap(file, place.shown, place.offsetBytes);
+    if (!isLog && definition === null && place.offsetBytes === 0 && isSavedDump(file)) {
+      const saved = readSavedDump(file, place.shown, facts);
+      return {
+        excerpt: saved.excerpt,
+        facts: checkGeometry(saved.facts),
+        place: { ...place, kind: 'dump' },
+        definition,
+        mdBitmap,
+        modifiedAtMs: null,
+      };
+    }
+    if (!isLog && mdBitmap === null) refusePacked(file, place);
     const input = { excerpt, facts, place, definition, mdBitmap, modifiedAtMs: file.modifiedAtMs };
     if (isLog || mdBitmap !== null || place.kind !== 'file' || definition !== null) return input;
-    const { identifyFile } = await import('./identify-file.ts');
-    const found = identifyFile(() => statePathsFor(environment, flags), place, excerpt);
-    if (found === null) return input;
+    const { findMirrorOfLog, identifyFile } = await import('./identify-file.ts');
+    const findPaths = (): StatePaths => statePathsFor(environment, flags);
+    const found = identifyFile(findPaths, place, excerpt);
+    if (found === null) return { ...input, logOf: findMirrorOfLog(findPaths, place) };
     return { ...input, excerpt: { ...excerpt, knownAs: found.what }, legOf: found.legOf };
   } finally {
     file.close();
@@ -118,11 +139,21 @@ export async function readLogBytes(
   const file = await openPlace(place, () => length);
   try {
     const bytes = file.read(place.offsetBytes, length);
+    if (place.offsetBytes > 0 && !beginsAsLog(bytes)) refusePacked(file, place);
     const roomBytes = Math.max(0, file.sizeBytes - place.offsetBytes);
     return { place, excerpt: { path: place.shown, bytes, roomBytes, blockBytes: file.blockBytes } };
   } finally {
     file.close();
   }
+}
+
+/** On a disk, or in place of a mirror's log, such a signature is damage, which can be examined. */
+function refusePacked(file: ReadOnlyFile, { kind, path: given, definition }: LogPlace): void {
+  const isFile = kind === 'file' && file.modifiedAtMs !== null;
+  if (definition !== null || !(isFile || kind === 'stdin')) return;
+  const head = file.read(0, PACKED_HEAD_BYTES);
+  const error = findPackedError('LOG_READ_FAILED', isFile ? given : null, head);
+  if (error !== null) throw error;
 }
 
 /** `wanted` returns the number of bytes to fetch from an NBD export, given the first sector. */
@@ -200,7 +231,7 @@ export interface LogPlace {
   /** The path as given or as in the definition. */
   readonly shown: string;
   /** Only a `file` can be changed. */
-  readonly kind: 'file' | 'stdin' | 'nbd' | 'engine' | 'history' | 'etcd';
+  readonly kind: 'file' | 'dump' | 'stdin' | 'nbd' | 'engine' | 'history' | 'etcd';
   /** Absolute path, URI, or for an engine the mirror's name. */
   readonly path: string;
   readonly offsetBytes: ByteCount;
@@ -329,7 +360,8 @@ export async function withOutlook(
   if (facts.sizeBytes !== sizeBytes || facts.regionSizeBytes !== regionSizeBytes) return log;
   const mirror = mirrorFor(environment, flags, name);
   const inactive = place.kind === 'engine' ? null : await readInactive(mirror);
-  return { ...log, facts: { ...facts, outlook: inactive?.outlook ?? activeOutlook(name) } };
+  const outlook = inactive?.outlook ?? (await readActiveOutlook(mirror));
+  return { ...log, facts: { ...facts, outlook } };
 }
 
 /** Null unless `word` names an inactive mirror whose log is no file. Throws like `encodeStoredLog`. */

@@ -22,7 +22,7 @@ const warning = (meaning: string): FindingKind => ({ severity: 'warning', meanin
 const info = (meaning: string): FindingKind => ({ severity: 'info', meaning });
 
 const NEW_LOG =
-  'Make sure that path and offset are those of the log. Then run `mirrorctl log repair m0 --init-log`; the next activation copies everything from the primary.';
+  'Make sure that path and offset are those of the log. Then [restore it from its history](forensics.md#a-damaged-log), or run `mirrorctl log repair m0 --init-log`, after which the next activation copies everything from the primary.';
 const EXTEND =
   'Extend a file with the `truncate` that `mirrorctl log repair m0` prints, and verify it again. A device must be made larger.';
 const REPAIR_BITS =
@@ -73,7 +73,7 @@ const PLAUSIBILITY = {
   ),
   LOG_SLACK_SET: info('The slack is not zero: it has older content, or the mirror has shrunk.'),
   LOG_ALL_DIRTY: info(
-    'No region is clean: the log is new, or a full resync has not got anywhere yet.',
+    'No region is clean, as in a new log, before a full resync, or while all regions are kept marked.',
   ),
   LOG_ALL_CLEAN: info('Each region is clean, as it is after a mirror was deactivated cleanly.'),
   LOG_NOT_TRUSTED: critical(

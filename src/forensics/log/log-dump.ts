@@ -22,13 +22,13 @@ import {
   text,
 } from '../../core/json-reader.ts';
 import { matchingRegionSizes, type RegionRange } from '../../core/region-geometry.ts';
-import { formatBytes, formatRegions } from '../../core/sizes.ts';
+import { formatBytes, formatCount, formatRegions } from '../../core/sizes.ts';
 import { byteCount, REGION_COUNT_MAX, type RegionCount, regionCount } from '../../core/units.ts';
 import { CLEAN_BITS_OFFSET, cleanBitsIn, HEADER_BYTES } from '../../engine/log/disk-format.ts';
 import { bitsetBytes, type RegionBitset } from '../../engine/log/region-bitset.ts';
 import type { ExaminedLog, HeaderState, LogExcerpt, MirrorFacts } from './log-excerpt.ts';
-import { examine, isUnwritten, likelyKind } from './log-excerpt.ts';
-import { describeSession, MARKED_AT_CRASH, type Outlook } from './outlook.ts';
+import { examine, hasDamagedMagic, isUnwritten, likelyKind } from './log-excerpt.ts';
+import { describeCrashNow, describeSession, MARKED_AT_CRASH, type Outlook } from './outlook.ts';
 import { predictKernelResume, predictResume } from './predict-resume.ts';
 import { formatRange, spansOf } from './region-ranges.ts';
 
@@ -51,6 +51,10 @@ export interface LogDump {
   readonly cleanRegions: number | null;
   readonly dirtyRegions: number | null;
   readonly dirtyRuns: readonly RegionRange[];
+  /** Those of `dirtyRegions` that are only kept marked; null unless a daemon has told it. */
+  readonly keptRegions: number | null;
+  /** What a crash at this moment would leave to resync; null unless the mirror is active. */
+  readonly crashResyncBytes: number | null;
   readonly kernelOnResume: string;
 
   readonly mirrorctlOnResume: string;
@@ -89,6 +93,7 @@ export function scanLog(excerpt: LogExcerpt, facts: MirrorFacts): ScannedLog {
   const sizes = sizesOf(log, facts);
   const regions = log.mirrorRegionCount ?? log.ownRegionCount;
   const regionBytes = byteCount(sizes.regionSizeBytes ?? NO_REGION_SIZE);
+  const bits = bitsOf(log);
   return {
     schema: LOG_DUMP_SCHEMA,
     path: excerpt.path,
@@ -99,7 +104,8 @@ export function scanLog(excerpt: LogExcerpt, facts: MirrorFacts): ScannedLog {
     headerState: log.state,
     imageBytes: log.imageBytes,
     ...sizes,
-    ...bitsOf(log),
+    ...bits,
+    ...runningFactsOf(log, { ...sizes, ...bits }, facts.outlook?.running),
     kernelOnResume: predictKernelResume(log, regions).words,
     mirrorctlOnResume: predictResume(log, regions, regionBytes, facts).words,
     lastSession: facts.outlook?.lastSession ?? null,
@@ -148,6 +154,24 @@ function bitsOf({ bytes, cleanBits, bitsWanted }: ExaminedLog) {
   };
 }
 
+type SizedRuns = Pick<ScannedLog, 'regionSizeBytes' | 'mirrorSizeBytes' | 'dirtyRuns'>;
+
+function runningFactsOf(
+  { state }: ExaminedLog,
+  dump: SizedRuns & Pick<ScannedLog, 'dirtyRegions'>,
+  running: Outlook['running'],
+): Pick<LogDump, 'keptRegions' | 'crashResyncBytes'> {
+  if (running === undefined) return { keptRegions: null, crashResyncBytes: null };
+  const { keptRegions, crashResync } = running;
+  const everything = dump.mirrorSizeBytes;
+  const marked = state === 'foreign' ? everything : countDirtyBytes(dump);
+  return {
+    // The daemon has counted a moment after the log was read.
+    keptRegions: keptRegions && Math.min(keptRegions, dump.dirtyRegions ?? 0),
+    crashResyncBytes: { marked, everything, nothing: 0 }[crashResync],
+  };
+}
+
 /** Can be iterated more than once. */
 export function dirtyRunsOf(cleanBits: RegionBitset): Iterable<RegionRange> {
   return spansOf(cleanBits, false);
@@ -158,7 +182,12 @@ export function describeDump(dump: ScannedLog, runsMax: number): string[] {
   const session = describeSession(dump).map((text, index) =>
     line(index === 0 ? 'session' : '', text),
   );
-  const next = line('mirrorctl', `the next activation ${dump.mirrorctlOnResume}`);
+  const next = line(
+    'mirrorctl',
+    dump.crashResyncBytes === null
+      ? `the next activation ${dump.mirrorctlOnResume}`
+      : describeCrashNow(dump.crashResyncBytes),
+  );
   if (!dump.magicOk) {
     // What is no log has no bits, and only a mirror that names it has a next activation.
     const ofMirror = dump.lastSession === null ? [] : [...session, next];
@@ -184,6 +213,9 @@ function line(label: string, text: string): string {
 function formatNoHeader({ looksLike, headerHex }: ScannedLog): string {
   if (headerHex === '') return 'none: the file is empty';
   if (looksLike === null) return 'none: all zeroes, no log has been written here yet';
+  if (hasDamagedMagic({ bytes: bytesOfHex(headerHex) ?? new Uint8Array() })) {
+    return `damaged: the magic is wrong (first bytes ${headerHex})`;
+  }
   return `not a dirty log (first bytes ${headerHex}); it looks like ${looksLike}`;
 }
 
@@ -233,19 +265,28 @@ function bitLines(dump: ScannedLog, runsMax: number): string[] {
   ];
 }
 
-function formatCause({ lastSession, cleanRegions, dirtyRegions }: ScannedLog): string {
+function formatCause({ lastSession, cleanRegions, dirtyRegions, keptRegions }: ScannedLog): string {
+  if (keptRegions) {
+    const others = (dirtyRegions ?? 0) - keptRegions;
+    const rest = others === 0 ? '' : `, ${formatCount(others)} written or out of sync`;
+    return `: ${formatCount(keptRegions)} kept marked${rest}`;
+  }
   if (lastSession === 'none' && cleanRegions === 0) return ': a new log has no clean region yet';
   return lastSession === 'crashed' && dirtyRegions !== 0 ? `: ${MARKED_AT_CRASH}` : '';
 }
 
 function formatDirtyBytes(dump: ScannedLog): string {
   if (dump.regionSizeBytes === null || dump.dirtyRegions === 0) return '';
+  return ` (${formatBytes(countDirtyBytes(dump))})`;
+}
+
+function countDirtyBytes(dump: SizedRuns): number {
   let bytes = 0;
   for (const run of dump.dirtyRuns) {
     const [first, end] = bytesOf(dump, run);
     bytes += end - first;
   }
-  return ` (${formatBytes(bytes)})`;
+  return bytes;
 }
 
 function formatRun(dump: ScannedLog, run: RegionRange): string {
@@ -256,7 +297,7 @@ function formatRun(dump: ScannedLog, run: RegionRange): string {
 }
 
 /** First byte and end of a run; the last region can be shorter than the others. */
-function bytesOf(dump: ScannedLog, { first, count }: RegionRange): [number, number] {
+function bytesOf(dump: SizedRuns, { first, count }: RegionRange): [number, number] {
   const size = dump.regionSizeBytes ?? 0;
   return [first * size, Math.min((first + count) * size, dump.mirrorSizeBytes ?? Infinity)];
 }

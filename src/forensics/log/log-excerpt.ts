@@ -146,7 +146,16 @@ export function isUnwritten({ bytes, knownAs }: LogExcerpt): boolean {
 /** For an excerpt without the magic of a log. Completes "it looks like …". */
 export function likelyKind({ bytes, knownAs }: LogExcerpt): string {
   if (bytes.length === 0) return 'an empty file';
-  return knownAs ?? foreignContent(bytes)?.what ?? 'no known format';
+  const other = hasDamagedMagic({ bytes }) ? 'a log with a damaged header' : 'no known format';
+  return knownAs ?? foreignContent(bytes)?.what ?? other;
+}
+
+/** The magic is wrong in one byte, and a known version follows it. */
+export function hasDamagedMagic({ bytes }: Pick<LogExcerpt, 'bytes'>): boolean {
+  if (bytes.length < HEADER_BYTES) return false;
+  const { magic, version } = decodeLogHeader(bytes);
+  const wrongBytes = [0, 8, 16, 24].filter((shift) => ((magic ^ LOG_MAGIC) >>> shift) & 0xff);
+  return wrongBytes.length === 1 && isVersionKnown(version);
 }
 
 function headerState(known: boolean, isLvmNew: boolean, own: RegionCount | null): HeaderState {

@@ -43,9 +43,11 @@ import { bytesOfRun } from './legs-against-log.ts';
 import {
   type ExaminedLog,
   examine,
+  hasDamagedMagic,
   isUnwritten,
   type LogExcerpt,
   type MirrorFacts,
+  NO_FACTS,
 } from './log-excerpt.ts';
 import { predictKernelResume } from './predict-resume.ts';
 
@@ -79,7 +81,7 @@ export function verifyLog(
     findings: [
       ...headerFindings(log),
       ...(depth >= 1 ? geometryFindings(log, facts) : []),
-      ...(depth >= 2 ? [...plausibilityFindings(log), ...stateFileFindings(facts)] : []),
+      ...(depth >= 2 ? [...plausibilityFindings(log, facts), ...stateFileFindings(facts)] : []),
       ...(comparison === null ? [] : legFindings(comparison.runs, comparison.geometry)),
     ],
     comparedRegions: comparison?.comparedRegions ?? null,
@@ -121,7 +123,9 @@ function noMagic(log: ExaminedLog): Finding {
     const message = 'all zeroes: no log has been written here yet';
     return aboutLog('LOG_EMPTY', message, atHeader(log, 0, HEADER_BYTES));
   }
-  const message = `this is not a dirty log${formatGuess(log)}`;
+  const message = hasDamagedMagic(log)
+    ? 'one byte of the magic is wrong'
+    : `this is not a dirty log${formatGuess(log)}`;
   const { offset, length } = foreignContent(log.bytes) ?? { offset: 0, length: HEADER_BYTES };
   return aboutLog('LOG_MAGIC_MISSING', message, atHeader(log, offset, length));
 }
@@ -266,7 +270,7 @@ function inferredFindings(
   return [aboutLog('REGION_SIZE_INFERRED', message, { evidence })];
 }
 
-export function plausibilityFindings(log: ExaminedLog): Finding[] {
+export function plausibilityFindings(log: ExaminedLog, facts: MirrorFacts = NO_FACTS): Finding[] {
   if (log.state === 'foreign') return [];
   const shown = log.cleanBits?.regionCount ?? null;
   return [
@@ -274,7 +278,7 @@ export function plausibilityFindings(log: ExaminedLog): Finding[] {
     ...unusedFindings(log),
     ...(shown === null || log.state === 'lvm-new' ? [] : paddingFindings(log, shown)),
     ...(shown === null ? [] : slackFindings(log, shown)),
-    ...(shown === null ? [] : bitFindings(log, shown)),
+    ...(shown === null ? [] : bitFindings(log, shown, facts)),
   ];
 }
 
@@ -327,18 +331,21 @@ function slackFindings(log: ExaminedLog, shown: RegionCount): Finding[] {
   return [aboutLog('LOG_SLACK_SET', message, { evidence })];
 }
 
-function bitFindings({ cleanBits }: ExaminedLog, shown: RegionCount): Finding[] {
+/** A log does not record why a bit is as it is, so only a cause that the daemon knows is named. */
+function bitFindings(
+  { cleanBits }: ExaminedLog,
+  shown: RegionCount,
+  { outlook }: MirrorFacts,
+): Finding[] {
   const clean = cleanBits?.count() ?? 0;
   if (shown === 0) return [];
   if (clean === 0) {
-    const message =
-      'all regions are dirty: the log is new, the mirror was never in sync, a resync was forced, or a leg failed to flush';
-    return [aboutLog('LOG_ALL_DIRTY', message)];
+    const kept = outlook?.running?.keptRegions;
+    const cause = kept ? `; ${formatCount(kept)} are kept marked, to speed up writes` : '';
+    return [aboutLog('LOG_ALL_DIRTY', `all regions are dirty${cause}`)];
   }
   if (clean < shown) return [];
-  const message =
-    'all regions are clean: the mirror was deactivated cleanly, or created with nosync';
-  return [aboutLog('LOG_ALL_CLEAN', message)];
+  return [aboutLog('LOG_ALL_CLEAN', 'all regions are clean')];
 }
 
 /** Returns the offset of the first nonzero byte from `start` to before `end`, or null. */
@@ -410,7 +417,7 @@ function formatDifference(difference: LegDifference | null): string {
   return `${which} from leg 0 in ${how}, first at byte ${firstByte}`;
 }
 
-export function stateFileFindings({ stateFile }: MirrorFacts): Finding[] {
+export function stateFileFindings({ stateFile, outlook }: MirrorFacts): Finding[] {
   if (stateFile === null) return [];
   const found: Finding[] = [];
   if (!stateFile.logTrusted) {
@@ -425,7 +432,9 @@ export function stateFileFindings({ stateFile }: MirrorFacts): Finding[] {
     found.push(aboutLog('LEG_MISSES_WRITES', message, { kernel }));
   }
   if (stateFile.open) {
-    const message = 'the mirror is active, or was not deactivated cleanly';
+    const message = outlook?.running
+      ? 'the mirror is active'
+      : 'the mirror is active, or was not deactivated cleanly';
     found.push(aboutLog('MIRROR_NOT_CLOSED', message));
   }
   return found;
@@ -454,17 +463,19 @@ export function legAgeFindings(
 
 const WORST_FIRST: readonly Severity[] = ['critical', 'warning', 'info'];
 
-export function describeVerification(verification: LogVerification): string[] {
-  const { path, level, findings } = verification;
+/** The most severe ones first. log-verdict.ts has the line that follows them. */
+export function describeFindings({
+  findings,
+  comparedRegions,
+  regionCount,
+}: LogVerification): string[] {
   const shown = withoutForecastForNoLog(findings);
   const sorted = WORST_FIRST.flatMap((severity) =>
     shown.filter((finding) => finding.severity === severity),
   );
-  const serious = findings.filter(({ severity }) => severity !== 'info').length;
-  const verdict =
-    serious === 0 ? 'no findings' : `${serious} ${serious === 1 ? 'finding' : 'findings'}`;
-  const last = `${path}: checked to level ${level}${formatComparedRegions(verification)}: ${verdict}`;
-  return [...sorted.flatMap(describeFinding), last];
+  const compared =
+    comparedRegions === null ? [] : [`${formatRegions(comparedRegions, regionCount)} compared`];
+  return [...sorted.flatMap(describeFinding), ...compared];
 }
 
 /** What is no log gets no forecast, and no advice to give a size. Scripts still get both. */
@@ -473,12 +484,6 @@ function withoutForecastForNoLog(findings: readonly Finding[]): readonly Finding
   return findings
     .filter(({ id }) => id !== 'GEOMETRY_UNKNOWN')
     .map((finding) => ({ ...finding, kernel: null }));
-}
-
-function formatComparedRegions({ comparedRegions, regionCount }: LogVerification): string {
-  return comparedRegions === null
-    ? ''
-    : ` (${formatRegions(comparedRegions, regionCount)} compared)`;
 }
 
 function describeFinding(finding: Finding): string[] {

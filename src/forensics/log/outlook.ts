@@ -1,5 +1,8 @@
 /** How the last session of a mirror has ended and what follows, for `log dump` and the dashboard. */
 
+import { formatBytes } from '../../core/sizes.ts';
+import type { CrashResync } from '../../schema/status/crash-resync.ts';
+
 export interface Outlook {
   /** `none`: the mirror was never active. Null: unknown. */
   readonly lastSession: 'none' | 'active' | 'deactivated' | 'crashed' | null;
@@ -8,6 +11,12 @@ export interface Outlook {
   /** Continues "the next activation". */
   readonly next: string;
   readonly isRefused: boolean;
+  /** Only while the mirror is active. */
+  readonly running?: {
+    /** Null: unknown. */
+    readonly keptRegions: number | null;
+    readonly crashResync: CrashResync;
+  };
 }
 
 const SESSION_TEXTS: Readonly<Record<NonNullable<Outlook['lastSession']>, string>> = {
@@ -34,4 +43,8 @@ export const MARKED_AT_CRASH = 'being written, kept marked, or not in sync';
 /** `2026-03-01 03:12:45 UTC` */
 export function formatLastAlive(at: string): string {
   return `${at.slice(0, 10)} ${at.slice(11, 19)} UTC`;
+}
+
+export function describeCrashNow(resyncBytes: number): string {
+  return `a crash now would resync ${resyncBytes === 0 ? 'nothing' : formatBytes(resyncBytes)}`;
 }

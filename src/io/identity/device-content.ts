@@ -70,12 +70,16 @@ const CONTAINERS: readonly (readonly [type: string, at: number, signature: strin
   ['vdi', 64, '\x7f\x10\xda\xbe'],
 ];
 
+export function containerTypeOf(head: Uint8Array): string | null {
+  const text = Buffer.from(head).toString('latin1');
+  return CONTAINERS.find(([, at, signature]) => text.startsWith(signature, at))?.[0] ?? null;
+}
+
 function findContainer(fd: number, { offsetBytes }: DeviceExtent): DeviceContent | null {
   const head = Buffer.alloc(128);
   fs.readSync(fd, head, 0, head.length, offsetBytes);
-  const text = head.toString('latin1');
-  const [type] = CONTAINERS.find(([, at, signature]) => text.startsWith(signature, at)) ?? [];
-  if (type === undefined) return null;
+  const type = containerTypeOf(head);
+  if (type === null) return null;
   return { kind: 'known', type, usage: 'container', label: null, uuid: null };
 }
 

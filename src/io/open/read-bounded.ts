@@ -5,7 +5,7 @@ import { withOpenFile } from '../syscalls/file-calls.ts';
 
 const PIECE_BYTES = 64 * 1024;
 /** Below the longest string of Node.js. */
-const DOCUMENT_BYTES_MAX = 500 * 2 ** 20;
+export const DOCUMENT_BYTES_MAX = 500 * 2 ** 20;
 /** The revocation list of a large authority has tens of MiB. */
 const PEM_BYTES_MAX = 64 * 2 ** 20;
 

@@ -8,6 +8,7 @@ import { findSides } from '../../engine/activation/label-order.ts';
 import { byPrecedence, isCurrent, standingOf } from '../../engine/activation/restore-state.ts';
 import { wholeOf } from '../../engine/changes/last-copy.ts';
 import { areUnordered, isOriginal } from '../../engine/identity/judge-leg.ts';
+import { findPackedFile } from '../../io/identity/packed-file.ts';
 import {
   type ContentLoss,
   examineLegs,
@@ -302,7 +303,7 @@ async function readLabel(leg: LegDefinition): Promise<LabelledLeg> {
   const message = `${formatPlace(leg)} ${found == null ? 'cannot be opened' : (found.labelFault?.text ?? 'has no label of a mirror')}`;
   const hint =
     'copy a leg with its label (cp -a, rsync -X), or omit it; but if the mirror was removed, this may be its only current leg, so use create with it as --source; for the physical volumes of an LVM mirror, add --lvm';
-  throw explainMdMember(leg.path, usageError(message, hint));
+  throw findPackedFile('USAGE', leg.path) ?? explainMdMember(leg.path, usageError(message, hint));
 }
 
 function refuseMixture(name: string, legs: readonly LabelledLeg[]): void {

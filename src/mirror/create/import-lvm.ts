@@ -14,6 +14,7 @@ import {
   planLvmImport,
 } from '../../forensics/foreign/lvm-mirrors.ts';
 import { type LvmEvidence, readLvm } from '../../forensics/foreign/lvm-volume.ts';
+import { findPackedFile } from '../../io/identity/packed-file.ts';
 import { openReadOnly } from '../../io/open/read-only-file.ts';
 import { parseLeg } from '../../legs/leg-address.ts';
 import { keptByLvm } from '../../legs/sources/take-over.ts';
@@ -118,7 +119,10 @@ function readVolumesAt(
 ): (LvmEvidence & { word: string; start: LvmPlace })[] {
   const place = parseLeg(word, cwd);
   const found = findInVolumes(place, readLvm);
-  if (found.length === 0) throw explainMdMember(place.path, noMetadata(word));
+  if (found.length === 0) {
+    const error = noMetadata(word);
+    throw findPackedFile(error.code, place.path) ?? explainMdMember(place.path, error);
+  }
   return found.map(({ volume: { path, offsetBytes }, value }) => ({
     ...value,
     word,

@@ -20,7 +20,7 @@ import type { StatePaths } from '../../state-dir/paths.ts';
 import { findStateFile } from '../../state-dir/state-file.ts';
 import { isEngineMissing } from '../daemon-connection.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
-import { activeOutlook, type InactiveMirror, readInactive } from '../status/read-outlook.ts';
+import { type InactiveMirror, readActiveOutlook, readInactive } from '../status/read-outlook.ts';
 
 const BLOCK_BYTES = byteCount(SECTOR_BYTES);
 
@@ -29,8 +29,8 @@ export async function dumpMirrorLog(mirror: MirrorAccess): Promise<LogDump> {
   const definition = await mirror.definition();
   const facts = logFactsOf(mirror.paths, definition);
   try {
-    const outlook = activeOutlook(mirror.name);
-    return dumpLog(await readLiveExcerpt(mirror), { ...facts, outlook });
+    const excerpt = await readLiveExcerpt(mirror);
+    return dumpLog(excerpt, { ...facts, outlook: await readActiveOutlook(mirror) });
   } catch (error) {
     const inactive = isEngineMissing(error) ? await readInactive(mirror) : null;
     if (inactive === null) throw error;

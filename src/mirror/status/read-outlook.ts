@@ -1,10 +1,11 @@
 /** Reads how a mirror has ended and what its next activation does, without locks and without writing. */
 
-import { attempt, expected } from '../../core/errors.ts';
+import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { formatBytes, formatRegions } from '../../core/sizes.ts';
 import type { Outlook } from '../../forensics/log/outlook.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import type { EngineEvent, EventName } from '../../schema/event.ts';
+import { findCrashResync } from '../../schema/status/crash-resync.ts';
 import { readEvents } from '../../state-dir/event-file.ts';
 import { readHistory } from '../../state-dir/history-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
@@ -20,9 +21,15 @@ export interface InactiveMirror {
   readonly outlook: Outlook;
 }
 
-export function activeOutlook(name: string): Outlook {
-  const next = `is refused: ${name} is already active`;
-  return { lastSession: 'active', lastAliveAt: null, next, isRefused: true };
+/** The daemon may be on another machine, or hang. Then only the log says what a crash leaves. */
+export async function readActiveOutlook(mirror: MirrorAccess): Promise<Outlook> {
+  const next = `is refused: ${mirror.name} is already active`;
+  const status = await mirror.activeStatus().catch(expected);
+  const running: Outlook['running'] =
+    status instanceof MirrorError
+      ? { keptRegions: null, crashResync: 'marked' }
+      : { keptRegions: status.keptRegions, crashResync: findCrashResync(status) };
+  return { lastSession: 'active', lastAliveAt: null, next, isRefused: true, running };
 }
 
 /** Null: a daemon uses the mirror, whose files look like those after a crash. */

@@ -46,6 +46,7 @@ import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
 import { isOfLaterVersion } from '../../state-dir/json-file.ts';
+import { withWayToRestore } from '../../state-dir/last-log.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { formatLossOfSums } from '../../status/damage-advice.ts';
@@ -204,7 +205,8 @@ async function planUsable(
   const planned = attempt(() => planActivation(input));
   if (!planned.ok) {
     const { error } = planned;
-    throw input.source === null && isPrimaryBlank(error) ? withWayOn(error, input) : error;
+    if (input.source === null && isPrimaryBlank(error)) throw withWayOn(error, input);
+    throw withWayToRestore(error, request.paths, input.definition);
   }
   const plan = planned.value;
   const losses = isReadOnly ? [] : await findPlannedLosses(input.definition, plan, input.found);

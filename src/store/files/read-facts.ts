@@ -38,6 +38,7 @@ import { noAnswerError } from '../../legs/local-leg.ts';
 import { deviceRequests } from '../../legs/open-legs.ts';
 import { isSameLeg, type MirrorDefinition } from '../../schema/definition.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
+import { withWayToRestore } from '../../state-dir/last-log.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readSettings } from '../../state-dir/settings-file.ts';
 import { readStateFile } from '../../state-dir/state-file.ts';
@@ -199,7 +200,10 @@ function planNext(
   if (!plan.ok && isPrimaryBlank(plan.error)) {
     return { plan: reject(withWayOn(plan.error, known)), touched: null };
   }
-  if (plan.ok || plan.error.code !== 'LEG_CHANGED') return { plan, touched: null };
+  if (plan.ok) return { plan, touched: null };
+  if (plan.error.code !== 'LEG_CHANGED') {
+    return { plan: reject(withWayToRestore(plan.error, paths, definition)), touched: null };
+  }
   const input = { ...known, log: readLog(definition), source: null, confirmed: false };
   const touched = findTouchedLegs(paths, input);
   return { plan: touched ? reject(touchedError(paths, definition, touched)) : plan, touched };

@@ -1,8 +1,10 @@
 /** `--live NAME`: reads the log of a running engine, here a fake one. */
+
 import { expect, test } from 'vitest';
 import { byteCount, regionCount } from '../../../src/core/units.ts';
 import { encodeLog } from '../../../src/engine/log/disk-format.ts';
 import { RegionBitset } from '../../../src/engine/log/region-bitset.ts';
+import { RUNNING } from '../../schema/status/mirror-status-example.ts';
 import { HOME } from '../../state-dir/example-definition.ts';
 import { Bench } from '../run-command.ts';
 
@@ -13,6 +15,7 @@ async function running(): Promise<Bench> {
   const log = encodeLog(new RegionBitset(regionCount(128)), byteCount(512));
   const image = Buffer.from(log).toString('base64');
   await bench.engine('home', async ({ ask }) => {
+    if (ask === 'status') return { status: { ...RUNNING, keptRegions: 100 } };
     if (ask !== 'log') throw new Error(`asked for ${ask}`);
     return { log: { image, at: '2026-11-22T16:00:00Z' } };
   });
@@ -27,6 +30,12 @@ test('--live uses the log of the engine and the geometry of the definition', asy
     ...{ regionSizeBytes: 512 * 1024, factsFrom: 'the definition of home', imageBytes: 1536 },
   });
   expect((await bench.run('log', 'explain', '--live', 'home')).out).toContain('128 regions');
+});
+
+test('the dump of an active mirror counts the kept regions, and says what a crash costs', async () => {
+  const { out } = await (await running()).run('log', 'dump', '--live', 'home');
+  expect(out).toContain('dirty: 128 regions (64 MiB): 100 kept marked, 28 written or out of sync');
+  expect(out).toMatch(/mirrorctl: a crash now would resync 64 MiB\n$/);
 });
 
 test.each([

@@ -29,7 +29,7 @@ test('kept extents are reported, follow their setting, and outlast only a crash'
 
   expect((await m.run('set', 'm', 'keep-marked=64')).stderr).toContain('128MiB');
   expect((await m.run('set', 'm', 'keep-marked=99999P')).stderr).toContain('8PiB');
-  expect(await m.do('log', 'dump', 'm')).toContain('the next activation is refused');
+  expect(await m.do('log', 'dump', 'm')).toContain('a crash now would resync');
   await m.do('set', 'm', 'keep-marked=0');
   await expect.poll(kept, WAIT_LIMIT).toBe(0);
   await m.do('set', 'm', 'keep-marked=1G');

@@ -9,7 +9,7 @@ import type { MirrorFacts } from '../../../src/forensics/log/log-excerpt.ts';
 import { NO_FACTS } from '../../../src/forensics/log/log-excerpt.ts';
 import type { Finding, VerifyLevel } from '../../../src/forensics/log/log-verify.ts';
 import {
-  describeVerification,
+  describeFindings,
   isSound,
   legAgeFindings,
   verifyLog,
@@ -231,19 +231,16 @@ test('any changed header byte that affects the kernel is a serious finding', () 
   );
 });
 
-describe('describeVerification', () => {
-  test('begins with the most severe finding and ends with the level', () => {
+describe('describeFindings', () => {
+  test('begins with the most severe finding', () => {
     const bytes = logBytes(5, [0x1f], { around: 0xa5 });
-    const text = describeVerification(verifyLog(excerptOf(bytes), EIGHT, 'plausibility', null));
+    const text = describeFindings(verifyLog(excerptOf(bytes), EIGHT, 'plausibility', null));
     expect(text[0]).toMatch(/^critical {2}LOG_GEOMETRY_MISMATCH: /);
     expect(text).toContainEqual(expect.stringMatching(/^info {6}LOG_UNUSED_BYTES_SET: /));
-    expect(text.at(-1)).toBe('m0.log: checked to level plausibility: 1 finding');
   });
 
-  test('reports that there are no findings', () => {
-    const text = describeVerification(
-      verifyLog(excerptOf(logBytes(8, [0x7f])), EIGHT, 'header', null),
-    );
-    expect(text).toEqual(['m0.log: checked to level header: no findings']);
+  test('is empty without findings', () => {
+    const text = describeFindings(verifyLog(excerptOf(logBytes(8, [0x7f])), EIGHT, 'header', null));
+    expect(text).toEqual([]);
   });
 });
