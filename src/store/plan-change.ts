@@ -165,7 +165,7 @@ function formatAnswer(
   }
   // `status` advises these changes itself.
   if (change.change === 'clearLeg' || change.change === 'moveLeg') {
-    return `${named}; it was changed, so only blocks that match their checksums are kept`;
+    return `${named}; it may have been changed, so only blocks that match their checksums are kept`;
   }
   return `${named}; to keep it, first follow the advice of: ${status}`;
 }

@@ -7,7 +7,7 @@
  * A sector that is damaged or a hole makes its pages unknown. So zeroes in the file never say that
  * the mirror has zeroes: a page of zeroes is recorded as `BLANK`.
  */
-import { type ByteRange, endOf } from '../../core/byte-ranges.ts';
+import { type ByteRange, type ByteRanges, endOf, joinRanges } from '../../core/byte-ranges.ts';
 import { UNKNOWN_SUM, ZERO_SUM } from '../../core/sums.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import type { LogWrite } from '../log/dirty-log.ts';
@@ -76,6 +76,15 @@ export class SumDirectory {
   knownIn(page: number): number {
     const known = this.words[wordOf(page)] as number;
     return known === BLANK ? blocksIn(this.layout, rangeOfPage(this.layout, page)) : known;
+  }
+
+  /** The bytes of the pages that have any sum. */
+  summedPages(): ByteRanges {
+    const ranges: ByteRange[] = [];
+    for (let page = 0; page < pageCountOf(this.layout); page += 1) {
+      if (this.knownIn(page) > 0) ranges.push(rangeOfPage(this.layout, page));
+    }
+    return joinRanges(ranges);
   }
 
   /** True if the page has sums for only some of its blocks. */

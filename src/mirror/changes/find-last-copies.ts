@@ -53,23 +53,22 @@ export async function withTentativeSums(
   mirror: MirrorAccess,
   copies: MirrorCopies,
 ): Promise<MirrorCopies> {
-  const { definition } = copies;
+  // The definition of `copies` has the present names of the disks, which the state file may not know yet.
+  const definition = await mirror.definition();
   const stateFile = findStateFile(mirror.paths, definition);
   if (stateFile === null) return copies;
   const { findTentativeSums } = await import('../../store/files/read-facts.ts');
+  const { withinSummedPages } = await import('../../store/files/sums-file.ts');
   const isActive = mirror.isActiveHere();
   const unsettled = isActive
-    ? stateFile.hints
+    ? withinSummedPages(mirror.paths, definition.name, stateFile.hints)
     : findTentativeSums(mirror.paths, definition, stateFile);
   const recorded = recordedCopies(definition, stateFile).legs;
   const legs = copies.legs.map((copy, leg): LegCopy => {
     // A daemon lists tentative sums in the state file until its next write.
     if (leg === stateFile.primary || (isActive && copy.current.length > 0)) return copy;
     const { current, damage } = recorded[leg] ?? copy;
-    const tentative = [
-      ...commonBytes(unsettled ?? NO_BYTES, current),
-      ...(damage.unheard ?? NO_BYTES),
-    ];
+    const tentative = [...commonBytes(unsettled, current), ...(damage.unheard ?? NO_BYTES)];
     return { ...copy, tentative: joinRanges(tentative) };
   });
   return { ...copies, legs };

@@ -38,6 +38,7 @@ import { estimateFromMap, isCompleteCopy, type PlannedChange, planChange } from 
 import { openNextDevices } from './devices-after-change.ts';
 import { TableReloader } from './reload-table.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
+import { withinSummedPages } from './sums-file.ts';
 
 /** The leg of `clearLeg` or `moveLeg`, if its file or device must be opened because it is not in use. */
 interface ReturningLeg {
@@ -231,6 +232,8 @@ export class ActiveChanges {
     let devices: readonly OpenDevice[] = [];
     try {
       const snapshot = await this.#host.snapshot();
+      // The state file lists tentative sums until its next write.
+      const unsettled = snapshot.inSync.length > 1 ? undefined : stateFile.hints;
       const planned = await planChange(
         {
           definition: table.definition,
@@ -239,8 +242,7 @@ export class ActiveChanges {
           syncState: adjust(snapshot),
           damage: snapshot.legs.map(({ damage }) => damage),
           disputed: () => disputedBytes(table.definition, table.view.differing),
-          // The state file lists tentative sums until its next write.
-          tentative: snapshot.inSync.length > 1 ? undefined : stateFile.hints,
+          tentative: withinSummedPages(paths, table.definition.name, unsettled),
           outOfSync: table.view.missing,
           isAutomatic: review !== null,
           isBlank: async () => returning?.isBlank === true,

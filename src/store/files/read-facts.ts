@@ -47,7 +47,7 @@ import { findForeignLegs, refuseWithoutSource } from './leave-out-legs.ts';
 import { followDisks } from './moved-legs.ts';
 import { findOutdated } from './outdated-definition.ts';
 import { readLogArea } from './read-log-device.ts';
-import { predictSums } from './sums-file.ts';
+import { predictSums, withinSummedPages } from './sums-file.ts';
 import { findTouchedLegs, touchedError } from './touched-legs.ts';
 import {
   adviseWithoutPrimary,
@@ -307,5 +307,6 @@ export function findTentativeSums(
   const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const log = attempt(() => (stateFile?.open ? readLog(definition) : null));
   const area = log.ok ? log.value && logAreaOf(definition, stateFile, log.value, null) : null;
-  return tentativeRanges({ geometry, area, stateFile, syncIntent: null });
+  const unsettled = tentativeRanges({ geometry, area, stateFile, syncIntent: null });
+  return withinSummedPages(paths, definition.name, unsettled);
 }

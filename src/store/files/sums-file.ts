@@ -1,5 +1,7 @@
 /** Reads and writes STATE_DIR/NAME.sums, the checksums of a mirror (side-file.ts). */
 
+import { type ByteRanges, commonBytes, NO_BYTES } from '../../core/byte-ranges.ts';
+import { attempt } from '../../core/errors.ts';
 import { FORMATS, versioned } from '../../core/format-versions.ts';
 import type { SumsStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
@@ -41,6 +43,23 @@ export function readSums(paths: StatePaths, name: string): StoredSums | string {
   const readDirectory = (): SumDirectory =>
     SumDirectory.decode(layout, crc32, stored.read(directoryRange(layout)));
   return isPossible && isUsable ? { ...stored, readDirectory } : `${file} is damaged`;
+}
+
+/**
+ * The part of `unsettled` that lies in pages with a stored sum. Other pages, such as discarded ones, have no
+ * tentative sum that could prove a leg right. If the file cannot be read, all of `unsettled` is returned.
+ */
+export function withinSummedPages(
+  paths: StatePaths,
+  name: string,
+  unsettled: ByteRanges = NO_BYTES,
+): ByteRanges {
+  if (unsettled.length === 0) return unsettled;
+  const summed = attempt(() => {
+    const stored = readSums(paths, name);
+    return typeof stored === 'string' ? unsettled : stored.readDirectory().summedPages();
+  });
+  return summed.ok ? commonBytes(unsettled, summed.value) : unsettled;
 }
 
 /** Before an inactive mirror shrinks: its end may have other data when it grows again. */

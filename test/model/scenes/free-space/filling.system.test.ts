@@ -20,11 +20,11 @@ import {
   BLOCK,
   contentOf,
   FAR,
+  plantSmallPages,
   REGION_BYTES,
   SIZE_BYTES,
   UsedMirror,
   usedDisk,
-  plantSmallPages,
 } from './used-mirror.ts';
 
 plantSmallPages();
@@ -204,6 +204,30 @@ describe('with checksums, a disk that is late after a power failure', () => {
         .equals(mirror.written.get(FAR)),
     ).toBe(true);
   });
+});
+
+test('after a crash, the prompts about tentative checksums do not name free space', async () => {
+  const mirror = await formatted(['--checksums']);
+  await reboot();
+  for (const [leg, disk] of mirror.disks.entries()) disk.plug(mirror.legs[leg]);
+  const expectOnlyData = async (): Promise<void> => {
+    for (const line of ['leg remove m 1', 'set m checksums=off']) {
+      const { stderr } = await mirror.run(...line.split(' '));
+      expect(stderr, line).toContain('only /dev/sdb may have the right data of 128 KiB');
+    }
+  };
+  await expectOnlyData();
+  await mirror.activate();
+  await expectOnlyData();
+});
+
+test('after a crash, turning checksums off prompts although the disks have other names', async () => {
+  const mirror = await formatted(['--checksums']);
+  await reboot();
+  mirror.disks[0].plug('/dev/sdc');
+  mirror.disks[1].plug('/dev/sdd');
+  const { stderr } = await mirror.run('set', 'm', 'checksums=off');
+  expect(stderr).toMatch(/only \/dev\/sdd may have the right data .*\[CONFIRMATION_NEEDED\]/);
 });
 
 test('leg replace keeps the old disk until the new one is equal in free space, too', async () => {
