@@ -4,11 +4,11 @@
  *
  *   two legs that differ ─▶ create ─▶ activate --detach ─▶ writes over NBD during recovery
  *     ─▶ wait ─▶ damage both legs ─▶ a read and a check heal them ─▶ backup ─▶ kill -9 ─▶ increment
- *     ─▶ read back ─▶ deactivate ─▶ compare the legs ─▶ log dump ─▶ clean up
+ *     ─▶ a leg is deleted and replaced ─▶ read back ─▶ deactivate ─▶ compare the legs ─▶ log dump
  *
  *   --tui   writes continuously and opens the dashboard: recovery ─▶ damage is healed ─▶ a leg
  *           fails ─▶ the user brings it back online, or closes the dashboard and the demo does;
- *           from `wait` on as above, without the backups
+ *           from `wait` on as above, without the backups and the deleted leg
  *
  *   --cluster   see demo-cluster.ts
  *
@@ -16,7 +16,7 @@
  * code is 1 if the legs differ or a write cannot be read back.
  */
 
-import { mkdtempSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { EXIT, type ExitCode } from '../../core/errors.ts';
@@ -34,7 +34,7 @@ import { openDashboard } from '../dashboard/open-dashboard.ts';
 import { ClusterDemo } from '../demo/demo-cluster.ts';
 import { DemoMirror, NAME, POLL_EVERY_MS } from '../demo/demo-mirror.ts';
 import { canWatch } from '../demo/demo-screen.ts';
-import { DemoStory } from '../demo/demo-story.ts';
+import { DemoStory, WHAT_NEXT } from '../demo/demo-story.ts';
 import {
   BLOCK_BYTES,
   fillLeg,
@@ -86,7 +86,7 @@ export const command: Command = {
   ],
   notes: [
     'On a terminal, the dashboard shows a resync while a client writes, a crash, a dead disk and its replacement, each with a caption. This takes less than a minute; q ends it earlier.',
-    `In a pipe or a small terminal, it prints each command with its output. It creates two legs of ${formatBytes(LEG_BYTES)} that differ, mirrors them, writes to the mirror over NBD during recovery, flips bits in the legs, lets checksums heal them, makes a backup before and after a kill -9, compares the legs and deletes all files. This takes about fifteen seconds.`,
+    `In a pipe or a small terminal, it prints each command with its output. It creates two legs of ${formatBytes(LEG_BYTES)} that differ, mirrors them, writes to the mirror over NBD during recovery, flips bits in the legs, lets checksums heal them, makes a backup before and after a kill -9, loses a leg and replaces it, compares the legs and deletes all files. This takes about half a minute.`,
     'With --cluster on a terminal, the dashboard shows how the recovery of one machine goes around the writes of the other.',
     'With --tui it runs until you close the dashboard. Some seconds after recovery a leg is damaged and healed. Then a leg goes offline, and the dashboard shows how to bring it back online.',
   ],
@@ -160,11 +160,12 @@ class Demo {
     await this.#demo.command('wait', NAME, '--until', 'in-sync');
     const isReadRight = await this.#damageAndHeal(workload);
     if (!withDashboard) workload = await this.#backUpAcrossKill(workload);
+    const secondLeg = withDashboard ? legB : await this.#loseAndReplaceLeg(workload);
     const readBack = await workload.readBack();
     workload.close();
     await this.#demo.deactivate();
-    const difference = firstDifference(legA, legB, LEG_BYTES);
-    await this.#demo.command('log', 'dump', path.join(this.#demo.paths.stateDir, `${NAME}.log`));
+    const difference = firstDifference(legA, secondLeg, LEG_BYTES);
+    await this.#demo.command('log', 'dump', NAME);
     const code = this.#conclude(workload, readBack, difference);
     return isReadRight ? code : EXIT.findings;
   }
@@ -195,8 +196,8 @@ class Demo {
 
   async #backUpAcrossKill(workload: Workload): Promise<Workload> {
     const [backups, image] = [this.#demo.fileOf('backups'), this.#demo.fileOf('restored.img')];
-    // After a crash all marked regions count as changed, and the random writes have marked every one.
-    // On a slow disk they would stay marked for a minute.
+    this.#say('after the random writes, all regions may be kept marked for a minute, and a crash');
+    this.#say('would resync them; keep-marked=0 saves the demo that minute');
     await this.#demo.command('set', NAME, 'backups=on', 'keep-marked=0');
     await this.#demo.command('backup', 'create', NAME, backups);
     await pollUntil(() => this.#demo.status(), {
@@ -222,6 +223,27 @@ class Demo {
       'despite the crash, the second backup has read only the marked regions, and equals the mirror',
     );
     return await workload.reconnect(this.#demo.nbd, NAME);
+  }
+
+  /** Returns the new leg. */
+  async #loseAndReplaceLeg(workload: Workload): Promise<string> {
+    const [dead, replacement] = [this.#legs[1], this.#demo.fileOf('c.img')];
+    this.#say('a disk dies: deleting b.img while the client writes');
+    rmSync(dead);
+    let status = await this.#demo.status();
+    while (status.health === 'ok') {
+      this.#environment.interruption().throwIfAborted();
+      await workload.writeBatch();
+      await this.#environment.sleep(POLL_EVERY_MS);
+      status = await this.#demo.status();
+    }
+    await workload.writeBatch();
+    await workload.flush();
+    this.#say(`the client notices nothing; mirrorctl status says: ${status.verdict.text}`);
+    await this.#demo.command('leg', 'replace', NAME, dead, replacement);
+    await this.#demo.command('wait', NAME, '--until', 'in-sync');
+    this.#say('there are two copies again, on a.img and c.img');
+    return replacement;
   }
 
   /** Returns false if the client has read wrong data. */
@@ -368,6 +390,7 @@ class Demo {
       `${readBack} blocks read back correctly${wrong === 0 ? '' : `, ${wrong} WRONG`}; ${legs}`,
     );
     this.#say('the mirror is deactivated, its log is clean, and its files are deleted');
+    this.#environment.print(WHAT_NEXT);
     return wrong === 0 && difference === null ? EXIT.ok : EXIT.findings;
   }
 }

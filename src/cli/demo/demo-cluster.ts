@@ -258,7 +258,10 @@ export class ClusterDemo {
 
   /** The hosts write to the same regions, but never to the same block. */
   async #activate(host: Host, isWatched: boolean): Promise<Workload> {
-    if (isWatched) await this.#command(host, 'set', NAME, ...WATCHED_SETTINGS);
+    if (isWatched) {
+      this.#say('to be watched, recovery is slowed down, and busy extents are not kept marked');
+      await this.#command(host, 'set', NAME, ...WATCHED_SETTINGS);
+    }
     await this.#command(host, 'activate', NAME, '--shared', '--detach');
     this.#active.set(host, (await this.#statusOf(host)).pid as number);
     return await Workload.connect(this.#nbd(host), NAME, host === 'host1' ? 'even' : 'odd');

@@ -46,9 +46,18 @@ const STEPS = {
   replacement: 'Step 4 of 4: a new disk',
 } as const;
 
-const WHAT_NEXT = `
-Next, make a mirror of your own; it needs no root:
+/** The mirror has only four extents, so with the default the map would soon have one colour. */
+const SETTINGS_NOTE = `
+The demo has slowed down each resync, and has set keep-marked=0 to show single
+writes. By default, busy extents of up to 128 MiB are kept marked: scattered
+writes are faster, and a crash resyncs more.
+`;
+
+export const WHAT_NEXT = `
+Next, make a mirror of your own without root, and watch it on the dashboard:
   mirrorctl create m0 a.img b.img --size 1G
+  mirrorctl activate m0 --detach
+  mirrorctl tui m0
 In a checkout, the program is bin/mirrorctl. README.md goes on from there, and
 docs/guide.md has the everyday tasks.
 `;
@@ -131,7 +140,6 @@ export class DemoStory {
     fillLeg(legs[0], DATA_BYTES, 1);
     truncateSync(legs[0], LEG_BYTES);
     await demo.command('create', NAME, ...legs, '--region-size', REGION_SIZE, '--yes');
-    // Without kept extents, the log marks only the regions that the client is writing.
     await demo.command('set', NAME, THROTTLES.first, 'keep-marked=0');
     await demo.activate();
     this.#client = await Workload.connect(demo.nbd, NAME, 'even');
@@ -148,6 +156,9 @@ export class DemoStory {
       STEPS.resync,
       'A client writes meanwhile: amber regions are marked in the dirty log.',
     );
+    await this.#letRead();
+    this.#say(STEPS.resync, 'The demo sets keep-marked=0, so that marks end soon after a write.');
+    await this.#letRead();
     await this.#until(({ health }) => health === 'ok');
     this.#say(STEPS.resync, 'Green: both copies are equal. Each write now goes to both.');
     await this.#letRead();
@@ -220,7 +231,7 @@ export class DemoStory {
         ? 'The two copies are equal.'
         : `The copies DIFFER at byte ${difference}.`,
     ];
-    this.#environment.print(`\n${lines.join('\n')}\n${WHAT_NEXT}`);
+    this.#environment.print(`\n${lines.join('\n')}\n${SETTINGS_NOTE}${WHAT_NEXT}`);
     return wrong === 0 && difference === null ? EXIT.ok : EXIT.findings;
   }
 

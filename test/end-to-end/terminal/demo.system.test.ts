@@ -30,6 +30,8 @@ test('demo prints every command, ends with equal legs, and removes its files', a
       'wait',
       'backup',
       'backup',
+      'leg',
+      'wait',
       'deactivate',
       'log',
     ].map((verb) => `$ mirrorctl ${verb}`),
@@ -38,7 +40,10 @@ test('demo prints every command, ends with equal legs, and removes its files', a
   expect(stdout).toContain('3 blocks (12 KiB) were damaged on b.img and are repaired from a.img');
   expect(stdout).toContain('# 5 blocks were healed');
   expect(stderr).toMatch(/: \d\d?(\.\d+)? MiB of 256 MiB have changed since/);
+  expect(stdout).toMatch(/a disk dies.*b\.img is gone\. One copy is left.*two copies again/s);
+  expect(stdout).toMatch(/^# .*keep-marked=0/m);
   expect(stdout).toMatch(EQUAL);
+  expect(stdout).toMatch(NEXT);
   expect(`${stdout}${stderr}`).not.toContain('\u001b');
   expect(existsSync(directoryIn(stdout))).toBe(false);
 });
@@ -63,7 +68,8 @@ if (!IS_SAMPLE) {
   });
 }
 
-const NEXT = /mirrorctl create m0 a\.img b\.img --size 1G[\s\S]*docs\/guide\.md/;
+const NEXT =
+  /mirrorctl create m0 a\.img b\.img --size 1G[\s\S]*mirrorctl tui m0[\s\S]*docs\/guide\.md/;
 
 async function openStory(): Promise<{ screen: PtyScreen; scratch: string }> {
   const screen = new PtyScreen(MIRRORCTL, ['demo'], { env: { NO_COLOR: '1' } });
