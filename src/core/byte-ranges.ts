@@ -117,3 +117,14 @@ function firstEndingAfter(ranges: ByteRanges, offset: number): number {
   }
   return low;
 }
+
+/** The numbers of the regions that `range` touches, from `first` to before `end`. */
+export function regionsIn(
+  range: ByteRange,
+  regionBytes: number,
+): { readonly first: number; readonly end: number } {
+  return {
+    first: Math.floor(range.offset / regionBytes),
+    end: Math.ceil(endOf(range) / regionBytes),
+  };
+}

@@ -133,9 +133,9 @@ export class ActiveMirror {
       activeStore.recorded(event);
     });
     const warn = (text: string) => this.#events.record(notice('history-ended', 'warning', text));
-    const history = isReadOnly
-      ? null
-      : new HistoryWriter({ request, definition, plan }, view.states, warn);
+    const keptRanges = () => this.#worker.keptRanges;
+    const activation = { request, definition, plan, keptRanges };
+    const history = isReadOnly ? null : new HistoryWriter(activation, view.states, warn);
     this.#history = history;
     const ports = {
       shared: activeStore.start(this.#createHost()),

@@ -33,7 +33,7 @@ export function buildStatus(seen: Observation): MirrorStatus {
     regionCount,
     inSyncRegions: seen.inSyncRegions,
     dirtyRegions: seen.dirtyRegions,
-    keptRegions: engine?.keptRegions ?? null,
+    ...keptOf(engine),
     recoveringRegions: seen.recoveringRegions,
     recoverableRegions: engine?.recovery.regionsLeft ?? null,
     trimRegions: engine?.trimRegions ?? null,
@@ -67,6 +67,10 @@ export function buildStatus(seen: Observation): MirrorStatus {
     unknownProblems: diagnosis.unknownProblems,
     unknown,
   };
+}
+
+function keptOf(engine: EngineSnapshot | null): Pick<MirrorStatus, 'keptRegions' | 'keptRanges'> {
+  return { keptRegions: engine?.keptRegions ?? null, keptRanges: engine?.keptRanges ?? [] };
 }
 
 function recordErrorsOf({ source, stateError, checkError, recordErrors }: Observation): string[] {

@@ -43,6 +43,7 @@ export interface EngineSnapshot extends LegSyncState {
   readonly inSyncRegions: number;
   readonly dirtyRegions: number;
   readonly keptRegions: number;
+  readonly keptRanges: ByteRanges;
   readonly recoveringRegions: number;
   /** See `Trust.differsInFreeSpace`; false while regions of a crash wait to be compared. */
   readonly differsInFreeSpace?: boolean;

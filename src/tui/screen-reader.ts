@@ -12,6 +12,8 @@
 
 import { createInterface } from 'node:readline';
 import { formatBytes, formatRegions } from '../core/sizes.ts';
+import { describeCrashNow } from '../forensics/log/outlook.ts';
+import { crashResyncBytes } from '../schema/status/crash-resync.ts';
 import { isUnknown, type LegStatus, type MirrorStatus } from '../schema/status/mirror-status.ts';
 import { formatSpare } from '../schema/status/spare-status.ts';
 import { formatInactive } from '../status/format-activity.ts';
@@ -366,11 +368,14 @@ function describeLeg({ index, path, primary, state, connection, ...errors }: Leg
   return `Leg ${index}, ${path}, is ${primary ? 'the primary and ' : ''}${state}${suffix}.${line}`;
 }
 
-function describeLog({ log, dirtyRegions, keptRegions }: MirrorStatus): string {
+function describeLog(status: MirrorStatus): string {
+  const { log, dirtyRegions, keptRegions } = status;
   const place = log.path === null ? 'in memory' : log.path;
   const dirty = dirtyRegions === null ? '' : `; dirty: ${formatRegions(dirtyRegions)}`;
   const kept = keptRegions ? `; kept marked: ${formatRegions(keptRegions)}` : '';
-  return `The log, ${place}, is ${log.state}${dirty}${kept}.`;
+  const resyncBytes = crashResyncBytes(status);
+  const crash = resyncBytes ? `; ${describeCrashNow(resyncBytes)}` : '';
+  return `The log, ${place}, is ${log.state}${dirty}${kept}${crash}.`;
 }
 
 function describeChecksums(status: MirrorStatus): string[] {

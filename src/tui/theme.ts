@@ -53,6 +53,7 @@ const DARK: Theme = {
   isLight: false,
   regions: {
     clean: { rgb: [36, 92, 66], mark: [62, 140, 100], ansi: 32, indexed: 22 },
+    kept: { rgb: [104, 108, 44], mark: [156, 160, 72], ansi: 37, indexed: 64 },
     dirty: { rgb: [190, 136, 36], ansi: 33 },
     writing: { rgb: [255, 238, 150], ansi: 93 },
     nosync: { rgb: [122, 62, 98], mark: [224, 124, 172], ansi: 35, indexed: 96 },
@@ -97,6 +98,7 @@ const LIGHT: Theme = {
   isLight: true,
   regions: {
     clean: { rgb: [178, 218, 190], mark: [120, 184, 140], ansi: 32, indexed: 151 },
+    kept: { rgb: [218, 220, 140], mark: [160, 164, 64], ansi: 96, indexed: 186 },
     dirty: { rgb: [238, 190, 84], ansi: 33 },
     writing: { rgb: [186, 112, 0], ansi: 93 },
     nosync: { rgb: [222, 168, 200], mark: [166, 40, 110], ansi: 35 },
@@ -141,6 +143,7 @@ const SAFE: Theme = {
   name: 'safe',
   regions: {
     clean: { rgb: [8, 62, 100], mark: [40, 100, 144], ansi: 34, indexed: 24 },
+    kept: { rgb: [120, 112, 84], mark: [176, 166, 126], ansi: 37, indexed: 101 },
     dirty: { rgb: [230, 159, 0], ansi: 33 },
     writing: { rgb: [255, 226, 140], ansi: 93 },
     nosync: { rgb: [134, 78, 112], mark: [230, 160, 200], ansi: 35, indexed: 96 },

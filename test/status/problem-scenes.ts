@@ -80,6 +80,7 @@ function healthyEngine() {
     inSyncRegions: REGIONS,
     dirtyRegions: 0,
     keptRegions: 0,
+    keptRanges: [],
     recoveringRegions: 0,
     legs: PATHS.map(() => ({
       readings: { ...NO_READINGS, outOfSyncRegions: 0, unconfirmedRegions: 0, slow: false },

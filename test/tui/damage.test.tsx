@@ -57,9 +57,17 @@ test('the screen shows damaged and healed regions, errors, coverage and the last
   await terminal.until(/^ +0 \.\.H\.{70}$/m, /H healed 1 +\(regions of/);
 });
 
-test('the first screen of a large mirror shows its kept extents', async () => {
-  const engine = new ScriptedEngine(12_288, { ...DAMAGED, keptRegions: 2 ** 30 / REGION });
-  await new DashboardOnTerminal(engine, 80, 24).until(/1 GiB kept/);
+test('kept regions have their own look and count, and the title says what a crash costs', async () => {
+  const keptRanges = [{ offset: 4 * REGION, length: 20 * REGION }];
+  const engine = new ScriptedEngine(73, { keptRegions: 20, keptRanges, dirtyRegions: 0 });
+  const terminal = new DashboardOnTerminal(engine, 80, 24);
+  await terminal.until(
+    / \.{8}K{40}\./,
+    /clean 53 +K kept marked 20/,
+    /a crash would resync 10 MiB/,
+  );
+  engine.status = { ...engine.status, keptRegions: 0, keptRanges: [] };
+  await terminal.until(/ 0 \.{72}/, /clean 73/);
 });
 
 test('the wallboard and a screen reader have the checksum errors of a leg', () => {
@@ -68,4 +76,10 @@ test('the wallboard and a screen reader have the checksum errors of a leg', () =
   const spoken = describeMirror(dashboardIn({ status: DAMAGED }).watch.snapshot, 'm0').join(' ');
   expect(spoken).toContain('with 3 checksum errors');
   expect(spoken).toContain('Checksums cover 75 percent.');
+});
+
+test('at 80 columns, the title of a large mirror has room for what a crash costs', async () => {
+  const status = { ...DAMAGED, sizeBytes: 12_288 * REGION, keptRegions: 2 ** 30 / REGION };
+  const terminal = new DashboardOnTerminal(new ScriptedEngine(12_288, status), 80, 24);
+  await terminal.until(/per cell.* a crash resyncs 1 GiB/);
 });

@@ -68,7 +68,9 @@ test('the mirror is described at the start and on Enter', async () => {
     'Recovery is 42 percent done, 1 MiB per second, 1 minute 34 seconds left.',
     'Leg 0, /data/a.img, is the primary and alive.',
     'Leg 1, /data/b.img, is alive.',
-    expect.stringMatching(/^The log, \/data\/m0\.log, is alive; dirty: \d+ regions?\.$/),
+    expect.stringMatching(
+      /^The log, \/data\/m0\.log, is alive; dirty: \d+ regions?; a crash now would resync 29 MiB\.$/,
+    ),
   ]);
   reader.screenReader.enter('');
   expect(await reader.until(/^The log/)).toEqual(lines);

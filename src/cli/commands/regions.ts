@@ -5,7 +5,8 @@
 
 import { EXIT } from '../../core/errors.ts';
 import type { RegionRun } from '../../daemon/control/protocol/messages.ts';
-import { REGION_STATES, type RegionState } from '../../engine/region/region-transitions.ts';
+import { REGION_STATES } from '../../engine/region/region-transitions.ts';
+import { type KeptRun, withKeptRuns } from '../../mirror/regions/kept-runs.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
@@ -14,12 +15,16 @@ import type { Command } from '../command.ts';
 import { jsonText, linesText, printPieces } from '../output/print-answer.ts';
 import { streamTable } from '../output/text-layout.ts';
 
+const KEPT = 'kept-marked';
+const STATES = [...REGION_STATES, KEPT] as const;
+type State = (typeof STATES)[number];
+
 export const command: Command = {
   args: [MIRROR],
   flags: {
     state: {
       metavar: 'STATE,…',
-      help: `list only regions in these states: ${REGION_STATES.join(', ')}`,
+      help: `list only regions in these states: ${STATES.join(', ')}`,
     },
   },
   changes: false,
@@ -28,6 +33,7 @@ export const command: Command = {
   ],
   notes: [
     'For an inactive mirror the states come from the log: clean, or nosync for regions that the next activation copies.',
+    'Regions that are kept marked are equal on all legs, but a crash would resync them. With --json they have the state clean, also for --state, and keptMarked is true.',
   ],
 
   async run(environment, input, flags) {
@@ -35,9 +41,12 @@ export const command: Command = {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const definition = await mirror.definition();
     const { from, runs } = await mirror.regions();
+    const keptRanges = from === 'engine' ? (await mirror.activeStatus()).keptRanges : [];
+    const isWanted = ({ state, keptMarked }: KeptRun): boolean =>
+      wanted.includes(keptMarked ? KEPT : state) || (flags.has('json') && wanted.includes(state));
     function* shown() {
-      for (const run of runs) {
-        if (wanted.includes(run.state)) yield { ...run, ...extentOf(run, definition) };
+      for (const run of withKeptRuns(runs, keptRanges, definition.regionSizeBytes)) {
+        if (isWanted(run)) yield { ...run, ...extentOf(run, definition) };
       }
     }
     if (flags.has('json')) {
@@ -48,8 +57,10 @@ export const command: Command = {
     }
     function* rows() {
       yield ['FIRST', 'COUNT', 'OFFSET', 'BYTES', 'STATE'];
-      for (const { first, count, offsetBytes, lengthBytes, state } of shown()) {
-        yield [first, count, offsetBytes, lengthBytes, state].map(String);
+      for (const { first, count, offsetBytes, lengthBytes, state, keptMarked } of shown()) {
+        yield [first, count, offsetBytes, lengthBytes, keptMarked ? 'kept marked' : state].map(
+          String,
+        );
       }
     }
     const lines = streamTable(rows, ['right', 'right', 'right', 'right', 'left']);
@@ -58,13 +69,13 @@ export const command: Command = {
   },
 };
 
-function statesFrom(flags: Flags): readonly RegionState[] {
+function statesFrom(flags: Flags): readonly State[] {
   const given = flags.value('state');
-  if (given === null) return REGION_STATES;
+  if (given === null) return STATES;
   return given.split(',').map((word) => {
-    const state = REGION_STATES.find((known) => known === word);
+    const state = STATES.find((known) => known === word);
     if (state !== undefined) return state;
-    const hint = `states: ${REGION_STATES.join(', ')}`;
+    const hint = `states: ${STATES.join(', ')}`;
     throw invalidFlag('state', word, hint);
   });
 }

@@ -102,7 +102,7 @@ export function formatRegion(
   const { state, since, holders, missing, writes, legs, because, check, next } = answer;
   const names = (indices: readonly number[]) => indices.map((leg) => legs[leg]).join(', ');
   const rows: (readonly [string, string])[] = [
-    ['state:', state],
+    ['state:', answer.keptMarked ? 'kept marked' : state],
     ...(since === null ? [] : [['since:', since] as const]),
     ...(holders === null ? [] : [['in sync:', names(holders)] as const]),
     ...(missing === null || missing.length === 0

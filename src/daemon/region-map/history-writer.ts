@@ -4,11 +4,12 @@
  *
  *   found ─▶ resumed ─▶ running* · in-sync · leg-failed · … ─▶ stopped
  *
- * The main thread reads the region states from shared memory, which agree with the log, so no
- * client waits. After a write error the history ends with a warning; the mirror does not depend on
- * it.
+ * The main thread reads the region states from shared memory, so no client waits. They agree with the
+ * log except in the extents that are kept marked, of which a resumed or stopped log has none. After a
+ * write error the history ends with a warning; the mirror does not depend on it.
  */
 
+import { type ByteRanges, NO_BYTES, regionsIn } from '../../core/byte-ranges.ts';
 import { attempt } from '../../core/errors.ts';
 import { type RegionIndex, regionCount } from '../../core/units.ts';
 import { type ActivationPlan, isUnusedLog } from '../../engine/activation/activation-plan.ts';
@@ -39,6 +40,8 @@ interface Activation {
   /** As it was before this activation has recorded that the mirror has run. */
   readonly definition: MirrorDefinition;
   readonly plan: ActivationPlan;
+  /** The extents that are kept marked at the moment. */
+  keptRanges(): ByteRanges;
 }
 
 interface LastRecord {
@@ -85,7 +88,7 @@ export class HistoryWriter {
     const last = this.#last;
     if (moment === undefined || last === null) return;
     if (moment === last.moment && Date.now() - last.atMs < SAME_MOMENT_MS) return;
-    this.#append(moment, this.#cleanBits());
+    this.#append(moment, this.#cleanBits(this.#activation.keptRanges()));
   }
 
   /** Called when the engine has ended. */
@@ -98,7 +101,7 @@ export class HistoryWriter {
   }
 
   #tick(): void {
-    const bits = this.#cleanBits();
+    const bits = this.#cleanBits(this.#activation.keptRanges());
     if (encodeBits(bits) !== this.#last?.bits) this.#append('running', bits);
   }
 
@@ -118,10 +121,14 @@ export class HistoryWriter {
     );
   }
 
-  #cleanBits(): RegionBitset {
+  #cleanBits(kept: ByteRanges = NO_BYTES): RegionBitset {
     const bits = new RegionBitset(regionCount(this.#states.length));
     for (let region = 0; region < this.#states.length; region += 1) {
       if (this.#states[region] === CLEAN) bits.set(region as RegionIndex);
+    }
+    for (const range of kept) {
+      const { first, end } = regionsIn(range, this.#activation.definition.regionSizeBytes);
+      if (end <= bits.regionCount) bits.fill(first, end, false);
     }
     return bits;
   }

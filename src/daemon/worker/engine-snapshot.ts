@@ -27,6 +27,7 @@ export function describeEngine(
     inSyncRegions: syncMap.inSyncCount,
     dirtyRegions: regionHash.countOf('dirty'),
     keptRegions: state.kept.countRegions(),
+    keptRanges: state.kept.keptRanges,
     recoveringRegions: recovery.claimedCount,
     differsInFreeSpace: state.trust.differsInFreeSpace && state.trust.unsettled.isEmpty,
     trimRegions: engine.trims.regionsLeft,

@@ -60,6 +60,8 @@ export interface WorkerHandlers {
 }
 
 export class WorkerClient {
+  /** As of the latest snapshot. */
+  keptRanges: EngineSnapshot['keptRanges'] = [];
   readonly #name: string;
   readonly #worker: Worker;
   readonly #pending = new Map<number, PromiseWithResolvers<WorkerAnswer>>();
@@ -104,6 +106,7 @@ export class WorkerClient {
   async run(command: EngineCommand): Promise<EngineSnapshot> {
     const answer = await this.#ask((id) => ({ kind: 'command', id, command }));
     invariant(answer.kind === 'commandDone', 'a command is answered with a snapshot');
+    this.keptRanges = answer.snapshot.keptRanges;
     return answer.snapshot;
   }
 

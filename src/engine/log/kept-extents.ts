@@ -113,9 +113,17 @@ export class KeptExtents {
 
   /** The extents that may be marked on disk. */
   get markedRanges(): ByteRanges {
+    return this.#rangesOf([...this.#busyAt.keys(), ...this.#unflushed.keys()]);
+  }
+
+  /** Where the regions that are `clean` are marked. Beside a lagging leg, no kept region is in sync. */
+  get keptRanges(): ByteRanges {
+    return this.#keptWithout === NO_LEGS ? this.#rangesOf([...this.#busyAt.keys()]) : [];
+  }
+
+  #rangesOf(extents: readonly number[]): ByteRanges {
     const { regionBytes, sizeBytes } = this.#state.geometry;
     const unit = this.#policy.extentRegions * regionBytes;
-    const extents = [...this.#busyAt.keys(), ...this.#unflushed.keys()];
     return joinRanges(
       extents.map((at) => between(at * unit, Math.min((at + 1) * unit, sizeBytes))),
     );

@@ -34,6 +34,8 @@ export interface RegionAnswer extends Explanation {
   readonly legs: readonly string[];
   /** The region's bit in the log; null: unknown. */
   readonly clean: boolean | null;
+  /** Its state is `clean`, but the log has it marked. */
+  readonly keptMarked?: true;
   readonly check: string;
   /** One for each remote leg; null: the mirror is not active. */
   readonly connections: readonly (LegConnection & { readonly leg: number })[] | null;
@@ -67,6 +69,7 @@ async function askDaemon(
     ...withBadBytes(explainActive(why, status, region), status, region),
     from: 'engine',
     clean: why.logClean,
+    ...(why.isKept && stateOnAllMachines(why) === 'clean' && { keptMarked: true }),
     connections: status.legs.flatMap(({ index, connection }) =>
       connection === null ? [] : [{ leg: index, ...connection }],
     ),

@@ -330,6 +330,8 @@ export const reportedStatus = object({
   dirtyRegions: maybeCount,
   /** Equal on all legs and not dirty, but marked in the log because their extent is busy. */
   keptRegions: newCount,
+  /** The busy extents. `keptRegions` are those of their regions that are in sync and not dirty. */
+  keptRanges: withDefault(byteRanges, []),
   recoveringRegions: maybeCount,
   /** Out of sync, and not only on offline or failing legs, so that recovery can copy them now. */
   recoverableRegions: newCount,

@@ -127,8 +127,8 @@ export function glyphCode(colour: number, isFew: boolean, isInverse: boolean): n
 }
 
 /** By appearance, then by legs out of sync, then the markers, by use, fewer copies, and the shades. Lower case: a few regions. */
-const UNICODE_GLYPHS = '·DWHXROM!·ABCDEFGHIS   »·X123456789+ABCDEFGHI-_~';
-const ASCII_GLYPHS = '.DWHXROM!.ABCDEFGHIS   >.X123456789+ABCDEFGHI-_~';
+const UNICODE_GLYPHS = '·KDWHXROM!·ABCDEFGHIS   »·X123456789+ABCDEFGHI-_~';
+const ASCII_GLYPHS = '.KDWHXROM!.ABCDEFGHIS   >.X123456789+ABCDEFGHI-_~';
 
 export function glyphOf(colour: number, ascii: boolean): string {
   return (ascii ? ASCII_GLYPHS : UNICODE_GLYPHS)[colour] ?? '?';

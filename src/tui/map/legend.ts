@@ -89,6 +89,7 @@ export function stateItems(status: MirrorStatus, hasHead: boolean, isWide: boole
   const outOfSync = differsOnlyInFreeSpace(status) ? free : item('nosync');
   const items: LegendItem[] = [
     { ...inSyncItem(status, item('clean')), count: counts.clean },
+    ...(counts.kept === 0 ? [] : [{ ...item('kept'), count: counts.kept }]),
     ...(counts.dirty === null ? [] : [{ ...item('dirty'), count: counts.dirty }]),
     ...(counts.dirty ? [item('writing')] : []),
     ...(healed === 0 ? [] : [{ ...item('healed'), count: healed }]),

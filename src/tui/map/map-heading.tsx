@@ -2,6 +2,7 @@
 
 import { Text } from 'ink';
 import { formatBytes, formatCount, formatRegions } from '../../core/sizes.ts';
+import { crashResyncBytes } from '../../schema/status/crash-resync.ts';
 import { isUnknown, type MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { formatPercent } from '../format-values.ts';
@@ -60,8 +61,8 @@ export function Legend({ dashboard }: { readonly dashboard: Dashboard }) {
 export function MapTitle({ dashboard }: { readonly dashboard: Dashboard }) {
   const { layout, map, settings } = dashboard;
   const dash = settings.traits.ascii ? '-' : '─';
-  const left = ` ${formatWindow(dashboard)} `;
   const right = map.cursor === null ? '' : ` ${formatCursor(dashboard, map.cursor)} `;
+  const left = ` ${fitWindow(dashboard)} `;
   const free = layout.columns - left.length - right.length - 3;
   const coverage = formatCoverage(dashboard, right === '' ? '' : dash, free - 1);
   const line = Math.max(1, free - coverage.length);
@@ -85,25 +86,44 @@ function coveredShare(status: MirrorStatus): number | null {
   return (checksums.coveredBytes + (checksums.hintedBytes ?? 0)) / sizeBytes;
 }
 
-/** The kept extents and the share that has checksums, as far as they fit into `width`. */
+/** What a crash would cost and the share that has checksums, as far as they fit into `width`. */
 function formatCoverage({ watch }: Dashboard, end: string, width: number): string {
   const { status } = watch.snapshot;
   if (status === null) return '';
-  const { checksums, keptRegions, regionSizeBytes } = status;
-  const kept = keptRegions ? formatBytes(keptRegions * regionSizeBytes) : null;
-  const share = checksums && formatPercent(coveredShare(status));
+  const resyncBytes = crashResyncBytes(status);
+  const resync = resyncBytes ? formatBytes(resyncBytes) : null;
+  const share = status.checksums && formatPercent(coveredShare(status));
   const texts = [
-    [kept && `${kept} kept marked`, share && `checksums cover ${share}`],
-    [kept && `${kept} kept`, share && `checksums ${share}`],
-    [kept && `${kept} kept`, share && `sums ${share}`],
-    [kept && `${kept} kept`],
+    [resync && `a crash would resync ${resync}`, share && `checksums cover ${share}`],
+    [resync && `a crash resyncs ${resync}`, share && `checksums ${share}`],
+    [resync && `a crash resyncs ${resync}`, share && `sums ${share}`],
+    [resync && `a crash resyncs ${resync}`],
+    [share && `sums ${share}`],
   ]
     .map((parts) => parts.filter(Boolean).join(', '))
     .map((text) => text && ` ${text} ${end}`);
-  return texts.find((text) => text.length <= width) ?? '';
+  return texts.find((text) => text !== '' && text.length <= width) ?? '';
 }
 
-function formatWindow({ map, settings, watch, layout }: Dashboard): string {
+/** ` a crash resyncs 1023.9 MiB `, and the dashes and blanks of the title. */
+const CRASH_COLUMNS = 34;
+
+/** The size, and then the hint, make room for what a crash would resync. */
+function fitWindow(dashboard: Dashboard): string {
+  const { watch, layout, map } = dashboard;
+  const { status } = watch.snapshot;
+  const full = formatWindow(dashboard, 'all');
+  if (status === null || map.cursor !== null || !crashResyncBytes(status)) return full;
+  const fitting = [full, formatWindow(dashboard, 'hint')].find(
+    (text) => text.length + CRASH_COLUMNS <= layout.columns,
+  );
+  return fitting ?? formatWindow(dashboard, 'none');
+}
+
+function formatWindow(
+  { map, settings, watch, layout }: Dashboard,
+  extras: 'all' | 'hint' | 'none',
+): string {
   if (watch.regionMap === null) return '';
   const { window, regionCount, canvas, order, content } = map;
   const perCell = canvas.regionsPerCell;
@@ -111,7 +131,8 @@ function formatWindow({ map, settings, watch, layout }: Dashboard): string {
   const last = window.first + window.count - 1;
   const { status } = watch.snapshot;
   const hasRoom = content === 'states' && (map.cursor === null || layout.columns >= WIDE_COLUMNS);
-  const size = status !== null && hasRoom ? `${formatBytes(status.sizeBytes)}, ` : '';
+  const size =
+    status !== null && hasRoom && extras === 'all' ? `${formatBytes(status.sizeBytes)}, ` : '';
   const regions =
     window.count === regionCount
       ? `${size}${regionCount === 1 ? '' : 'all '}${formatRegions(regionCount)}`
@@ -120,9 +141,14 @@ function formatWindow({ map, settings, watch, layout }: Dashboard): string {
   const subject = { states: '', missing: 'legs out of sync: ', machines: `${use}: ` }[content];
   return [
     `${subject}${regions}`,
-    ...(perCell > 1 ? [`${formatCount(perCell)} per cell (${fewHint(settings.traits)})`] : []),
+    ...formatCell(perCell, extras === 'none' ? null : fewHint(settings.traits)),
     ...(order === 'hilbert' ? ['Hilbert curve'] : []),
   ].join(', ');
+}
+
+function formatCell(regions: number, hint: string | null): string[] {
+  if (regions <= 1) return [];
+  return [`${formatCount(regions)} per cell${hint === null ? '' : ` (${hint})`}`];
 }
 
 /** Explains how the map shows a state that only a few regions of a cell have. */

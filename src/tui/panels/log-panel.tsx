@@ -1,7 +1,6 @@
 /** Panel with the dirty log: its state and load, and the number of dirty regions over time. */
 
 import { Box, Text } from 'ink';
-import { formatBytes } from '../../core/sizes.ts';
 import {
   formatFrequency,
   formatPercent,
@@ -17,7 +16,7 @@ const SCALE_MIN = 10;
 
 export function LogPanel({ dashboard, status, width, height }: PanelProps) {
   const { latest } = dashboard.watch.snapshot;
-  const { log, dirtyRegions, keptRegions, regionSizeBytes } = status;
+  const { log, dirtyRegions, regionSizeBytes } = status;
   const chart = {
     dashboard,
     width: chartWidth(width, 2),
@@ -35,8 +34,6 @@ export function LogPanel({ dashboard, status, width, height }: PanelProps) {
       <Text wrap="truncate">
         <Text {...textColour(dashboard, 'faint')}>busy </Text>
         {formatPercent(latest?.logBusyShare ?? null)}
-        {keptRegions ? <Text {...textColour(dashboard, 'faint')}> kept </Text> : null}
-        {keptRegions ? formatBytes(keptRegions * regionSizeBytes) : null}
         <Text {...textColour(dashboard, 'faint')}> writes </Text>
         {formatRate(latest?.logBytesPerSecond ?? null)}
       </Text>

@@ -15,6 +15,7 @@ import { REGION_APPEARANCES } from '../watch/region-states.ts';
 
 export const APPEARANCE_LABELS: Readonly<Record<RegionAppearance, string>> = {
   clean: 'clean',
+  kept: 'kept marked',
   dirty: 'dirty',
   writing: 'writing',
   nosync: 'out of sync',
@@ -29,6 +30,7 @@ export const FREE_SPACE_LABEL = 'free space';
 
 const NEXT_STEPS: Readonly<Record<RegionAppearance, string>> = {
   clean: 'marked in the log before the next write',
+  kept: 'cleared after a minute with few writes nearby',
   dirty: 'cleared after some seconds without writes',
   writing: 'cleared after some seconds without writes',
   nosync: 'will be copied',
@@ -54,9 +56,7 @@ export function describeRegion(
   const first = region * status.regionSizeBytes;
   const end = Math.min(status.sizeBytes, first + status.regionSizeBytes);
   const isPaused = appearance === 'nosync' && status.recovery.paused;
-  // The map does not show which extents are kept marked.
-  const whenClean = status.keptRegions ? 'set unless kept' : 'set';
-  const bit = regionMap.isClean(region) ? whenClean : 'not set';
+  const bit = regionMap.isClean(region) ? 'set' : 'not set';
   const missing = regionMap.missing[region] ?? 0;
   const legs = status.legs.filter(({ index }) => (missing >> index) & 1);
   const count = formatCount(regionMap.regionCount);

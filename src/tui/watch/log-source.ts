@@ -82,6 +82,7 @@ function statusOf(dump: LogDump, regionCount: number): MirrorStatus {
     inSyncRegions: regionCount - dirty,
     dirtyRegions: 0,
     keptRegions: null,
+    keptRanges: [],
     recoveringRegions: 0,
     recoverableRegions: dirty,
     trimRegions: null,

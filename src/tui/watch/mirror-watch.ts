@@ -302,6 +302,7 @@ export class MirrorWatch {
     if (status.active) this.regionMap.setOnlineLegs(onlineLegs(status), this.onMap);
     this.regionMap.setReplacedLegs(findReplacedLegs(status), this.onMap);
     this.regionMap.setDiffersOnlyInFreeSpace(differsOnlyInFreeSpace(status), this.onMap);
+    this.regionMap.setKept(status.keptRanges, status.regionSizeBytes, this.onMap);
     this.regionMap.setDamage(damagedRegions(status), this.onMap);
   }
 
@@ -398,6 +399,7 @@ function withoutEngine(status: MirrorStatus): MirrorStatus {
     verdict: unknownVerdict('The status cannot be read'),
     activity: 'idle',
     keptRegions: null,
+    keptRanges: [],
     recoveringRegions: 0,
     legs: status.legs.map((leg) => ({ ...leg, ...unknown, works: null, data: 'unknown' })),
     log: { ...status.log, ...unknown },

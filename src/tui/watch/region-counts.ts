@@ -10,6 +10,8 @@ import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.
 /** They add up to all regions. Null: unknown. */
 export interface RegionCounts {
   readonly clean: number | null;
+  /** Equal on all legs, but marked in the log. */
+  readonly kept: number;
   /** Includes those that are being written. */
   readonly dirty: number | null;
   /** Out of sync, but recovery can copy them; includes those that it is copying. */
@@ -22,13 +24,15 @@ export interface RegionCounts {
 export function countRegions(status: MirrorStatus): RegionCounts {
   const { regionCount, inSyncRegions, dirtyRegions, recoverableRegions } = status;
   const mismatch = status.mismatchedRegions;
+  const kept = status.keptRegions ?? 0;
   if (inSyncRegions === null) {
-    return { clean: null, dirty: dirtyRegions, nosync: null, legOffline: null, mismatch };
+    return { clean: null, kept, dirty: dirtyRegions, nosync: null, legOffline: null, mismatch };
   }
   const outOfSync = regionCount - inSyncRegions;
   const nosync = Math.min(outOfSync, recoverableRegions ?? outOfSync);
   return {
-    clean: Math.max(0, inSyncRegions - (dirtyRegions ?? 0) - (mismatch ?? 0)),
+    clean: Math.max(0, inSyncRegions - kept - (dirtyRegions ?? 0) - (mismatch ?? 0)),
+    kept,
     dirty: dirtyRegions,
     nosync,
     legOffline: outOfSync - nosync,

@@ -4,6 +4,7 @@
  *
  * The appearance of a region is its state, with these exceptions:
  *
+ *   kept         clean, but in an extent that the log keeps marked
  *   writing      dirty, and written within the last second
  *   legOffline   out of sync, but recovery cannot copy it while a leg is offline or keeps failing
  *   clean        also out of sync, if only its free space differs; it then has the shade of an empty region
@@ -12,6 +13,7 @@
  *   healed       clean or dirty, and blocks with wrong data were rewritten
  *   damaged      in any state: a leg has wrong data that is not repaired
  */
+import { type ByteRanges, regionsIn, withoutBytes } from '../../core/byte-ranges.ts';
 import type { RegionRange } from '../../core/region-geometry.ts';
 import type { MapChanges, ValueRuns } from '../../daemon/control/protocol/region-map.ts';
 import { REGION_STATES } from '../../engine/region/region-transitions.ts';
@@ -21,6 +23,7 @@ import { isUniform, RegionShades } from './region-shades.ts';
 /** From good to bad. */
 export const REGION_APPEARANCES = [
   'clean',
+  'kept',
   'dirty',
   'writing',
   'healed',
@@ -34,6 +37,7 @@ export type RegionAppearance = (typeof REGION_APPEARANCES)[number];
 
 const indexOf = (appearance: RegionAppearance) => REGION_APPEARANCES.indexOf(appearance);
 const CLEAN = indexOf('clean');
+const KEPT = indexOf('kept');
 const DIRTY = indexOf('dirty');
 const WRITING = indexOf('writing');
 const OUT_OF_SYNC = indexOf('nosync');
@@ -76,6 +80,9 @@ export class RegionMap {
   /** By region: index in `REGION_STATES`. */
   readonly #states: Uint8Array;
   readonly #differing: Uint8Array;
+  /** By region: 1 in `#keptRanges`. */
+  readonly #isKept: Uint8Array;
+  #keptRanges: ByteRanges = [];
   readonly #changedAt: Float32Array;
   /** In seconds; 0: not written since the first map. */
   readonly #writtenAt: Float32Array;
@@ -98,6 +105,7 @@ export class RegionMap {
     this.missing = new Uint16Array(regionCount);
     this.#states = new Uint8Array(regionCount);
     this.#differing = new Uint8Array(regionCount);
+    this.#isKept = new Uint8Array(regionCount);
     this.#changedAt = new Float32Array(regionCount);
     this.#writtenAt = new Float32Array(regionCount);
   }
@@ -184,6 +192,23 @@ export class RegionMap {
     }
   }
 
+  setKept(ranges: ByteRanges, regionBytes: number, listener: RegionMapListener): void {
+    const update = (changed: ByteRanges, isKept: number): void => {
+      for (const range of changed) {
+        const { first, end } = regionsIn(range, regionBytes);
+        // The status may be that of a mirror that has just grown.
+        const count = Math.min(end, this.regionCount) - first;
+        this.#isKept.fill(isKept, first, end);
+        for (let region = first; region < first + count; region += 1)
+          this.#updateAppearance(region);
+        if (count > 0) listener.changed(first, count);
+      }
+    };
+    update(withoutBytes(this.#keptRanges, ranges), 0);
+    update(withoutBytes(ranges, this.#keptRanges), 1);
+    this.#keptRanges = ranges;
+  }
+
   /** The engine has stopped: nothing is written or copied any more. */
   stop(listener: RegionMapListener): void {
     this.#endWrites(Infinity, listener);
@@ -204,7 +229,7 @@ export class RegionMap {
 
   /** Whether the log records the region as clean, whatever its appearance is. */
   isClean(region: number): boolean {
-    return REGION_STATES[this.#states[region] ?? 0] === 'clean';
+    return REGION_STATES[this.#states[region] ?? 0] === 'clean' && this.#isKept[region] !== 1;
   }
 
   isInSync(region: number): boolean {
@@ -291,7 +316,8 @@ export class RegionMap {
     const isDirty = state === DIRTY_STATE;
     if (isDirty && (this.#writtenAt[region] ?? 0) > this.#writesEndedAt) return WRITING;
     if (damage === 'healed') return HEALED;
-    return isDirty ? DIRTY : CLEAN;
+    if (isDirty) return DIRTY;
+    return this.#isKept[region] === 1 ? KEPT : CLEAN;
   }
 
   /** As `SyncMap.isRecoverable`: recovery copies from an online leg to an online leg. */

@@ -68,7 +68,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
       'Put the leg back, or run `mirrorctl leg replace m0 LEG NEW`. `mirrorctl leg clear m0 LEG` brings back an offline leg, and overwrites a changed one.',
   },
   'activation-refused': {
-    says: ['etcd cannot be used', 'LEG may have been changed'],
+    says: ['etcd cannot be used', 'LEG may have been changed', 'The log is damaged'],
     remedy: 'Follow the advice of `status`; see [the causes](failures.md#at-an-activation).',
   },
   'leg-disconnected': {

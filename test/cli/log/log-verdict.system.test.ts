@@ -19,7 +19,7 @@ afterEach(async () => {
 });
 
 async function shell(line: string): Promise<void> {
-  const env = { MIRRORCTL_STATE_DIR: bench.at('state'), PATH: `${BIN}:${process.env['PATH']}` };
+  const env = { MIRRORCTL_STATE_DIR: bench.at('state'), PATH: `${BIN}:${process.env.PATH}` };
   await execa('sh', ['-c', line], { cwd: bench.folder, env });
 }
 

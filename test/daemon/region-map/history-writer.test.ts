@@ -2,9 +2,11 @@
  * When the history is written: at turns, not again and again, and while time passes only if bits
  * change.
  */
+
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import type { ByteRanges } from '../../../src/core/byte-ranges.ts';
 import { RegionGeometry } from '../../../src/core/region-geometry.ts';
 import { byteCount, legIndex, regionCount } from '../../../src/core/units.ts';
 import { HistoryWriter } from '../../../src/daemon/region-map/history-writer.ts';
@@ -36,7 +38,11 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-function newWriter(area: ActivationPlan['area'] = null, definition = HOME): HistoryWriter {
+function newWriter(
+  area: ActivationPlan['area'] = null,
+  definition = HOME,
+  kept: ByteRanges = [],
+): HistoryWriter {
   const plan: ActivationPlan = {
     ...{ geometry: RegionGeometry.of(HOME.sizeBytes, HOME.regionSizeBytes), primary: legIndex(0) },
     ...{ sourcePath: '/data/a.img', session: 4, copyRegions: 0, copyBytes: 0, reason: '' },
@@ -54,7 +60,9 @@ function newWriter(area: ActivationPlan['area'] = null, definition = HOME): Hist
     ...{ logIntent: null, confirmed: false, dryRun: false },
     io: { backend: 'fs', direct: false, timeoutMs: 1, comparesCopies: false, faults: [] },
   } as const;
-  return new HistoryWriter({ request, definition, plan }, states, (text) => warnings.push(text));
+  return new HistoryWriter({ request, definition, plan, keptRanges: () => kept }, states, (text) =>
+    warnings.push(text),
+  );
 }
 
 function areaOf(bytes: Uint8Array): ActivationPlan['area'] {
@@ -147,4 +155,15 @@ test('a write error is reported once', () => {
   history.end();
   expect(warnings).toEqual([expect.stringContaining('log history ended')]);
   expect(() => readHistory(paths, HOME)).toThrow(filePath(paths, 'home', 'history'));
+});
+
+test('regions that are kept marked are recorded as dirty until the mirror stops', () => {
+  const writer = newWriter(null, HOME, [{ offset: 0, length: 28 * HOME.regionSizeBytes }]);
+  writer.begin();
+  writer.handleEvent({ event: 'inSync' });
+  writer.end();
+  expect(written().slice(1)).toEqual([
+    ['in-sync', 100],
+    ['stopped', 128],
+  ]);
 });

@@ -25,7 +25,14 @@ test('kept extents are reported, follow their setting, and outlast only a crash'
   await m.activate(...SLOW_LOG);
   await scatter(0);
   expect(await m.do('status', 'm')).toMatch(/768\s+clean,\s+\d+\s+kept\s+marked/);
-  expect(await m.do('why', 'm', '250')).toContain('its extent is busy');
+  expect(await m.do('why', 'm', '250')).toMatch(/state: +kept marked.*its extent is busy/s);
+  expect(await m.do('regions', 'm')).toMatch(/kept marked\n +256 +768 .* clean$/);
+  const { regions } = JSON.parse(await m.do('regions', 'm', '--json', '--state', 'clean'));
+  expect(regions.slice(-2)).toMatchObject([
+    { state: 'clean', keptMarked: true },
+    { state: 'clean', first: 256 },
+  ]);
+  expect(await m.do('log', 'dump', 'm')).toMatch(/clean: 768 .*kept marked.*resync 4 MiB/s);
 
   expect((await m.run('set', 'm', 'keep-marked=64')).stderr).toContain('128MiB');
   expect((await m.run('set', 'm', 'keep-marked=99999P')).stderr).toContain('8PiB');

@@ -24,6 +24,7 @@ export const RUNNING: MirrorStatus = {
   dirtyRegions: 0,
   recoveringRegions: 0,
   keptRegions: 0,
+  keptRanges: [],
   recoverableRegions: 0,
   trimRegions: 0,
   legs: [0, 1].map((index) => ({

@@ -61,7 +61,7 @@ const NAMES = new Map(
     return [toHex(rgb), toHex(mark)].map((colour) => [colour, appearance] as const);
   }),
 );
-const LETTERS = '·DWHXROM!';
+const LETTERS = '·KDWHXROM!';
 
 /** Returns the share of the map that each appearance covers. */
 function coveredShares(

@@ -5,11 +5,11 @@ import { RUNNING } from '../../schema/status/mirror-status-example.ts';
 test('the numbers of regions in each state add up to all regions', () => {
   const status = {
     ...RUNNING,
-    ...{ regionCount: 100, inSyncRegions: 70, dirtyRegions: 9 },
+    ...{ regionCount: 100, inSyncRegions: 70, dirtyRegions: 9, keptRegions: 5 },
     ...{ recoverableRegions: 20, mismatchedRegions: 1 },
   };
   const counts = countRegions(status);
-  expect(counts).toEqual({ clean: 60, dirty: 9, nosync: 20, legOffline: 10, mismatch: 1 });
+  expect(counts).toEqual({ clean: 55, kept: 5, dirty: 9, nosync: 20, legOffline: 10, mismatch: 1 });
   expect(Object.values(counts).reduce((sum, count) => Number(sum) + Number(count), 0)).toBe(100);
 });
 

@@ -208,6 +208,7 @@ test('a status without one of its keys is refused, except those that older daemo
     'problems',
     'recordErrors',
     'keptRegions',
+    'keptRanges',
     'verdict',
     'recoverableRegions',
     'trimRegions',
