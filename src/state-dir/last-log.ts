@@ -20,17 +20,10 @@ const BLOCK_SIZES = [512, 1024, 2048, 4096].map(byteCount);
 
 /** Empty if no record restores the log. */
 export function adviseOnRestoring(paths: StatePaths, definition: MirrorDefinition): Advice {
-  const number = findLastLog(paths, definition);
-  if (number === null) return [];
-  const { name } = definition;
-  const file = `${name}-record-${number}.json`;
-  return [
-    step(
-      'to restore it from its history, without a resync: ',
-      command`mirrorctl log dump ${name} --at ${number} --json --output ${file}`,
-      command`mirrorctl log restore ${file} ${name}`,
-    ),
-  ];
+  const last = findLastLog(paths, definition);
+  if (last === null) return [];
+  const restore = command`mirrorctl log restore ${definition.name} --at ${last.number}`;
+  return [step('to restore it without a resync: ', restore)];
 }
 
 /** Puts that way first, if `error` says that the header of the log is damaged. */
@@ -43,15 +36,21 @@ export function withWayToRestore(
   return error.withHint([...adviseOnRestoring(paths, definition), ...error.advice]);
 }
 
-function findLastLog(paths: StatePaths, definition: MirrorDefinition): number | null {
+/** The number of the record, and the log; null: there is none. */
+export function findLastLog(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+): { readonly number: number; readonly bytes: Uint8Array } | null {
   const stateFile = findStateFile(paths, definition);
   if (stateFile === null || stateFile.open || !stateFile.logTrusted) return null;
   const history = attempt(() => readHistory(paths, definition));
   const record = history.ok ? history.value.records.at(-1) : undefined;
   const bits = record && decodeBits(record);
   if (!record || !bits) return null;
-  const hashes = BLOCK_SIZES.map((blockBytes) =>
-    createHash('sha256').update(encodeLog(bits, blockBytes)).digest('hex'),
-  );
-  return hashes.some((hash) => hash === stateFile.logHash) ? record.number : null;
+  for (const blockBytes of BLOCK_SIZES) {
+    const bytes = encodeLog(bits, blockBytes);
+    const hash = createHash('sha256').update(bytes).digest('hex');
+    if (hash === stateFile.logHash) return { number: record.number, bytes };
+  }
+  return null;
 }

@@ -1,13 +1,17 @@
-/** `mirrorctl log restore DUMP LOG`: writes a log from a dump by `log dump --json`. */
+/** `mirrorctl log restore DUMP LOG`: writes a log from a dump by `log dump --json`, or from its history. */
 
 import { existsSync } from 'node:fs';
 import path from 'node:path';
+import { command as commandWords, step } from '../../core/advice.ts';
 import { attempt, EXIT, MirrorError } from '../../core/errors.ts';
 import { restoredLog } from '../../forensics/log/log-dump.ts';
 import { findPackedFile } from '../../io/identity/packed-file.ts';
 import { writeNewFile } from '../../io/open/create-files.ts';
 import { readDocument } from '../../io/open/read-bounded.ts';
 import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
+import { readDefinition } from '../../state-dir/definition-file.ts';
+import { findLastLog } from '../../state-dir/last-log.ts';
+import { statePathsFor } from '../args/find-mirror.ts';
 import { type Flags, usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -20,35 +24,46 @@ export const command: Command = {
   args: [
     {
       name: 'DUMP',
-      help: 'output of log dump --json, or a backup of log repair, edit or restore',
+      help: 'output of log dump --json, or a backup of log repair, edit or restore; with --at the name of a mirror',
       ...{ min: 1, max: 1, completes: 'file' },
     },
     {
       name: 'LOG',
       help: 'a new file, or the log to overwrite: PATH, PATH@OFFSET or the name of a mirror',
-      ...{ min: 1, max: 1, completes: 'file' },
+      ...{ min: 0, max: 1, completes: 'file' },
     },
   ],
-  flags: {},
+  usage: 'DUMP LOG | NAME --at RECORD',
+  flags: {
+    at: {
+      metavar: 'RECORD',
+      help: 'restore the log of the mirror from this record of its history',
+    },
+  },
   changes: 'changeLog',
   losesData: true,
-  dashboard: { ifStopped: logIfStopped },
+  dashboard: { ifStopped: logIfStopped, usual: ['LOG'] },
   examples: [
     { words: 'mirrorctl log restore m0.json new.log', does: 'write the log to a new file' },
     {
       words: 'mirrorctl log restore m0.log.backup-20260101-120000.json m0.log',
       does: 'undo a repair',
     },
+    { words: 'mirrorctl log restore m0 --at 3', does: 'replace a damaged log without a resync' },
   ],
   notes: [
     'Restores exactly the bytes that were dumped, even those of a damaged log or of other content.',
     'An existing log is first saved to a backup file. The log of an active mirror cannot be overwritten.',
+    '--at takes only the record that equals the log of the last deactivation, because any other one may lack marks. log verify names it.',
   ],
 
   async run(environment, input, flags) {
-    const dump = path.resolve(environment.cwd, input.one('DUMP'));
-    const bytes = readDump(dump);
-    const word = fileOfLog(environment, input.one('LOG'), flags);
+    const { dump, bytes, word } = readSource(
+      environment,
+      flags,
+      input.one('DUMP'),
+      input.optional('LOG'),
+    );
     const steps = [`write ${bytes.length} bytes from ${dump}`];
     if (!existsSync(path.resolve(environment.cwd, word)) && !word.includes('@')) {
       const made = flags.has('dry-run') ? word : writeNewFile(environment, word, bytes);
@@ -69,10 +84,41 @@ export const command: Command = {
       );
     }
     const loss = `the first ${bytes.length} bytes of ${word} are overwritten`;
-    await changeLog(environment, flags, { place, excerpt, bytes, steps, loss });
+    await changeLog(environment, flags, {
+      place,
+      excerpt,
+      bytes,
+      steps,
+      loss,
+      isLastLog: flags.has('at'),
+    });
     return EXIT.ok;
   },
 };
+
+interface Source {
+  /** Shown in the plan. */
+  readonly dump: string;
+  readonly bytes: Uint8Array;
+  /** The log to write. */
+  readonly word: string;
+}
+
+function readSource(
+  environment: Environment,
+  flags: Flags,
+  first: string,
+  target: string | null,
+): Source {
+  const at = flags.value('at');
+  if (at !== null && target === null) return readRecord(environment, flags, first, at);
+  if (at !== null || target === null) {
+    const problem = at === null ? 'missing argument: LOG' : '--at conflicts with LOG';
+    throw usageError(problem, 'give DUMP and LOG, or the name of a mirror and --at');
+  }
+  const dump = path.resolve(environment.cwd, first);
+  return { dump, bytes: readDump(dump), word: fileOfLog(environment, target, flags) };
+}
 
 /** As in the other commands, the name of a mirror stands for its log. That file may be lost. */
 function fileOfLog(environment: Environment, word: string, flags: Flags): string {
@@ -82,6 +128,27 @@ function fileOfLog(environment: Environment, word: string, flags: Flags): string
   const { log } = named.value;
   if (log.type === 'disk') return log.path;
   throw usageError(`the log of ${word} is no file`, `for a new file of that name, write ./${word}`);
+}
+
+/** Throws USAGE unless the record is that of the deactivation. */
+function readRecord(environment: Environment, flags: Flags, name: string, at: string): Source {
+  const paths = statePathsFor(environment, flags, name);
+  const definition = readDefinition(paths, name);
+  const last = findLastLog(paths, definition);
+  if (
+    definition.log.type !== 'disk' ||
+    last === null ||
+    at.replace('#', '') !== String(last.number)
+  ) {
+    const message = `record ${at} is not the log with which ${name} was last deactivated, so it may lack marks`;
+    const hint = [step('to see what to do: ', commandWords`mirrorctl log verify ${name}`)];
+    throw new MirrorError('USAGE', message, { mirror: name }, hint);
+  }
+  return {
+    dump: `record ${last.number} of the history`,
+    bytes: last.bytes,
+    word: definition.log.path,
+  };
 }
 
 function readDump(file: string): Uint8Array {

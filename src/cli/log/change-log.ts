@@ -43,6 +43,8 @@ export interface LogChange {
   readonly steps: readonly string[];
   /** Consequence of the change, shown in the question for confirmation. */
   readonly loss: string;
+  /** The result is the log that the mirror's deactivation has left, so its checksums stay valid. */
+  readonly isLastLog?: boolean;
 }
 
 interface Report {
@@ -68,7 +70,7 @@ export async function changeLog(
   const changedBytes = ranges.reduce((sum, { length }) => sum + length, 0);
   const print = (report: Report): void =>
     printAnswer(environment, flags, report, reportLines(report));
-  const sums = ranges.length === 0 ? null : findSums(environment, flags, change.place);
+  const sums = ranges.length === 0 ? null : findSums(environment, flags, change);
   const other = ranges.length === 0 ? null : describeOtherContent(environment, flags, change);
   const loss = [change.loss, other, sums?.loss].filter(Boolean).join('; ');
   const plan = {
@@ -121,7 +123,12 @@ function foresee(environment: Environment, change: LogChange): void {
 }
 
 /** Null also without a state directory, which the command does not need otherwise. */
-function findSums(environment: Environment, flags: Flags, place: LogPlace): SumsOfLog | null {
+function findSums(
+  environment: Environment,
+  flags: Flags,
+  { place, isLastLog }: LogChange,
+): SumsOfLog | null {
+  if (isLastLog) return null;
   const found = attempt(() =>
     findSumsOfLog(statePathsFor(environment, flags, place.definition?.name), place.path),
   );

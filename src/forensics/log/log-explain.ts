@@ -169,7 +169,7 @@ export function describeExplanation({ path, ranges, kernel, mirrorctl }: LogExpl
     path,
     ...rows.flat(),
     `with this log, the kernel ${kernel}`,
-    `with this log, mirrorctl ${mirrorctl}`,
+    `with this log, mirrorctl’s next activation ${mirrorctl}`,
   ];
 }
 

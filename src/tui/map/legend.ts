@@ -108,6 +108,7 @@ const NOSYNC = REGION_APPEARANCES.indexOf('nosync');
 /** The shades of clean regions that the map shows. */
 export function shadeItems(status: MirrorStatus, shades: RegionShades | undefined): LegendItem[] {
   if (shades === undefined || countCopiesLeft(status) !== null) return [];
+  if (status.keptRegions && countRegions(status).clean === 0) return [];
   const percent = Math.floor((100 * shades.emptyCount) / status.regionCount);
   const empty = { colour: HOLE_COLOUR, label: percent === 0 ? 'empty' : `empty ${percent} %` };
   return [

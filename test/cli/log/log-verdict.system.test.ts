@@ -11,7 +11,7 @@ const BIN = path.resolve(import.meta.dirname, '../../../bin');
 let bench: LogBench;
 beforeEach(async () => {
   bench = new LogBench();
-  await bench.run('create', 'm', 'a.img', 'b.img', '--size', '8M');
+  await bench.run('create', 'm', 'a.img', 'b.img', '--size', '8M', '--checksums');
 });
 afterEach(async () => {
   await bench.run('deactivate', 'm');
@@ -32,7 +32,7 @@ function flipBit(at: number): void {
   bench.write('state/m.log', bytes.with(at, (bytes[at] ?? 0) ^ 0x10));
 }
 
-const RESTORE = /mirrorctl log dump m --at \d+ .* && mirrorctl log restore \S+ m/;
+const RESTORE = /mirrorctl log restore m --at \d+/;
 
 test('a sound log gets the next check that can run', async () => {
   await shell('mirrorctl activate m --detach');
@@ -54,12 +54,13 @@ test.each([
   const before = bench.read('state/m.log');
   flipBit(at);
   const { out: status } = await bench.run('status', 'm');
-  expect(status).toMatch(/^Next: .*mirrorctl log verify m$/m);
+  expect(status).toMatch(/^Next: .*mirrorctl log restore m --at \d+$/m);
   expect(status).toMatch(RESTORE);
   expect((await bench.run('activate', 'm', '--dry-run')).aside).toMatch(RESTORE);
   const [way = 'false'] = RESTORE.exec(await lastLine('m')) ?? [];
   await shell(`${way} --yes`);
   expect(bench.read('state/m.log')).toEqual(before);
+  expect(fs.existsSync(bench.at('state/m.sums'))).toBe(true);
   expect((await bench.json('dump', 'm')).report.mirrorctlOnResume).toMatch(/^copies nothing/);
 });
 
@@ -83,10 +84,11 @@ test('a record that differs from the log of the deactivation is not advised', as
   expect(await lastLine('m')).toBe('  mirrorctl log repair m --init-log');
 });
 
-test('after a crash no record is advised, because each may lack marks', async () => {
+test('after a crash no record is advised or restored, because each may lack marks', async () => {
   await shell('mirrorctl activate m --detach');
   const { pid } = JSON.parse((await bench.run('status', 'm', '--json')).out).mirrors[0];
   process.kill(pid, 'SIGKILL');
   flipBit(3);
   await expect.poll(() => lastLine('m'), WAIT_LIMIT).toBe('  mirrorctl log repair m --init-log');
+  expect((await bench.log('restore', 'm', '--at', '1', '--yes')).aside).toContain('may lack marks');
 });
