@@ -74,10 +74,11 @@ export class LegEnds {
     return end !== undefined && !end.mayStall && isShort(end);
   }
 
-  /** Gives the leg its size again; its end is a hole. */
-  lengthen(leg: LegIndex, done: (error: IoError | null) => void): void {
+  /** Gives the leg its size again; its end is a hole. `deleted`: its file has no name, and is left alone. */
+  lengthen(leg: LegIndex, done: (outcome: IoError | 'deleted' | null) => void): void {
     const { fd, bytes } = this.ends[leg] as LegEnd;
     fs.fstat(fd, (_, stat) => {
+      if (stat?.isFile() && stat.nlink === 0) return done('deleted');
       // A remote leg, whose descriptor is /dev/null, is used only while it has its size.
       const isRemote = stat?.isCharacterDevice();
       if (isRemote || (stat?.isFile() && stat.size >= bytes)) return done(null);

@@ -108,7 +108,10 @@ function unpluggedProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
 
 function openLegProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
   const { target, loop, leg } = facts;
-  if (target !== undefined && target.leadsTo !== 'same') return targetProblem(place, target);
+  if (target !== undefined && target.leadsTo !== 'same') {
+    const problem = targetProblem(place, target);
+    return leg.isOffline && target.isDeleted ? { ...problem, usesOld: false } : problem;
+  }
   if (facts.isShortened) return shortenedProblem(place);
   if (leg.isOffline) return offlineProblem(place, leg);
   // Its replacement would be copied from it.

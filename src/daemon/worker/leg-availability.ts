@@ -49,6 +49,8 @@ export class LegAvailability {
   readonly #hasFaults: boolean;
   /** By the ticket of a `markPartial`: what follows it. */
   readonly #afterMarks = new Map<number, () => void>();
+  /** The descriptors of files that were shortened and deleted. A copy to them would be lost at the end. */
+  readonly #deletedFds = new Set<number>();
   #lastTicket = 0;
 
   constructor(path: DataPath, { timeoutMs, isTimeoutGiven, faults }: IoOptions, host: LegsHost) {
@@ -235,13 +237,18 @@ export class LegAvailability {
     return this.#host.table().isCopyStalled(place) || this.remoteLegs.isStalled(place);
   }
 
-  /** Takes the `missing` legs offline, and the others online unless they are written by others or unplugged. */
+  /** Takes the `missing` legs offline, and the others online unless they are written by others, unplugged or destroyed. */
   setMissing(missing: readonly LegIndex[]): void {
     for (const leg of this.#legs) {
       if (missing.includes(leg)) this.remoteLegs.setMissing(leg);
-      else if (!this.writers[leg] && this.disks.at(leg)?.state !== 'given-up')
-        this.timed.setOnline(leg);
+      else if (!this.#staysOffline(leg)) this.timed.setOnline(leg);
     }
+  }
+
+  #staysOffline(leg: LegIndex): boolean {
+    const { fd } = this.#host.table().legs[leg] as OpenDevice;
+    const isUnplugged = this.disks.at(leg)?.state === 'given-up';
+    return Boolean(this.writers[leg]) || isUnplugged || this.#deletedFds.has(fd);
   }
 
   /** Leg i of the next table was leg `known[i]`; null: it is new. */
@@ -334,15 +341,20 @@ export class LegAvailability {
     });
   }
 
-  /** Gives a short leg its size again. It stays offline if that fails. */
+  /** Gives a short leg its size again. It stays offline if that fails, or if its file is deleted. */
   restore(leg: LegIndex): void {
     if (this.writers[leg]) return;
     const { ends, legs, definition } = this.#host.table();
     const [fd, offset] = [legs[leg]?.fd, definition.legs[leg]?.offsetBytes];
-    ends.lengthen(leg, (error) => {
+    ends.lengthen(leg, (outcome) => {
       const restored = this.findLeg(fd, offset);
       if (restored === undefined || this.writers[restored]) return;
-      if (this.failures.outcomeOf(restored, error) !== 'ok') return;
+      if (outcome === 'deleted') {
+        this.#deletedFds.add(fd as number);
+        this.timed.setOffline(restored);
+        return;
+      }
+      if (this.failures.outcomeOf(restored, outcome) !== 'ok') return;
       this.timed.setOnline(restored);
       // After a change of the mirror it was online already, but not for the engine.
       this.feedIfOnline(restored);
@@ -365,6 +377,7 @@ export class LegAvailability {
     if (log !== null) add(log.fd, 'log');
     for (const device of next) if (device !== null) places.delete(device.fd);
     for (const [fd, users] of places) {
+      this.#deletedFds.delete(fd);
       let left = users.length;
       for (const user of users) {
         this.timed.whenIdle(user, () => {

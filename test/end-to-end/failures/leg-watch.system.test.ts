@@ -1,7 +1,15 @@
 /** An active mirror notices by itself that a leg is gone, or that a loop device covers it. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import {
+  closeSync,
+  fstatSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+} from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { identityAt } from '../../../src/io/identity/device-identity.ts';
@@ -71,6 +79,25 @@ test('a leg that is renamed, and put back, causes an event each time', async () 
   renameSync(`${leg}.away`, leg);
   await untilEvent(mirror, 'leg-undisturbed');
   expect((await mirror.status()).health).toBe('ok');
+});
+
+test('a shortened leg whose file is deleted stays offline, also after a change of the mirror', async () => {
+  const mirror = await activeMirror();
+  const [leg = ''] = mirror.legs;
+  const { pid } = await mirror.status();
+  const fd = openSync(leg, 'r');
+  onTestFinished(() => closeSync(fd));
+  stopProcess(pid);
+  truncateSync(leg, 0);
+  rmSync(leg);
+  process.kill(pid as number, 'SIGCONT');
+  await untilEvent(mirror, 'leg-lost-data');
+  await untilEvent(mirror, 'leg-gone');
+  await mirror.do('set', 'm', 'read-policy=primary');
+  await mirror.do('leg', 'replace', 'm', '0', 'new.img');
+  await mirror.do('wait', 'm', '--until', 'in-sync');
+  expect(fstatSync(fd).size).toBe(0);
+  expect(await mirror.do('events', 'm')).not.toContain(`${leg}: online again`);
 });
 
 test('when all legs are deleted, status warns of the loss and its advice saves the data', async () => {
