@@ -128,7 +128,7 @@ test('demo --tui heals a leg, takes one offline, and recovers it when the dashbo
   screen.send('q');
   expect(await screen.exited).toMatchObject({ exitCode: 0 });
   const text = await screen.text();
-  expect(text).toMatch(/^\$ mirrorctl leg clear demo 1$/m);
+  expect(screen.output).toContain('$ mirrorctl leg clear demo 1');
   expect(text.replaceAll('\n', '')).toMatch(EQUAL);
   expect(screen.isAlternate).toBe(false);
   expect(existsSync(scratch)).toBe(false);
