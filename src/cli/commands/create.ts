@@ -10,7 +10,6 @@ import { REGION_BYTES_DEFAULT, refuseLargeTable } from '../../core/region-geomet
 import { formatBytes } from '../../core/sizes.ts';
 import { CLUSTER_LEASE_SECONDS } from '../../core/time-limits.ts';
 import { LEG_COUNT_MAX } from '../../core/units.ts';
-import { identityAt } from '../../io/identity/device-identity.ts';
 import { formatLosses, joinLosses } from '../../legs/examine-legs.ts';
 import { describeLock } from '../../legs/identity/legs-in-use.ts';
 import {
@@ -60,6 +59,7 @@ import { documentOf, formatMirror } from '../output/format-new-mirror.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
 import { ByteRate, PROGRESS_FLAG, Progress } from '../output/progress.ts';
 import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
+import { confirmName } from '../prompts/confirm-name.ts';
 
 const SETTING_FLAGS = settingFlags(settingKeysOf('create'));
 
@@ -170,7 +170,7 @@ export const command: Command = {
     const legs = await legsFrom(environment, paths, name, input, flags);
     const named = await resolveHosts(environment, legs);
     const options = readCreateOptions(name, named, flags, environment.cwd);
-    await warnOfSlip(environment, flags, name, legs);
+    await confirmName(environment, flags, 'create', [name, ...legs]);
     const given = readSettingFlags(SETTING_FLAGS, flags, environment.cwd);
     const settings = given.filter(([key]) => !isPolicy(key));
     const dryRun = flags.has('dry-run');
@@ -233,37 +233,6 @@ async function plan(
     return mirror.fillAndApply(show, environment.interruption()).finally(() => progress.end());
   };
   return { mirror, create };
-}
-
-/** A script may mean what it says, so only a terminal gets a question. */
-async function warnOfSlip(
-  environment: Environment,
-  flags: Flags,
-  name: string,
-  legs: readonly string[],
-): Promise<void> {
-  const slip = findSlip(name, legs, environment.cwd);
-  if (slip === null) return;
-  const asks = environment.canAsk && !flags.has('dry-run');
-  const creates = !flags.has('dry-run') && (!asks || flags.has('yes'));
-  const undo = creates ? `, after: mirrorctl remove ${name}` : '';
-  printNotes(environment, [`${slip.effect}; ${slip.hint}${undo}`], name);
-  if (asks) await confirmLoss(environment, flags, slip.effect);
-}
-
-const IMAGE_EXTENSION = /\.(img|raw|qcow2|iso|bin|disk)$/i;
-
-/** Finds a command line that is valid, but probably creates another mirror than was meant. */
-function findSlip(
-  name: string,
-  legs: readonly string[],
-  cwd: string,
-): { readonly effect: string; readonly hint: string } | null {
-  const isLikeLeg = IMAGE_EXTENSION.test(name) || identityAt(path.resolve(cwd, name)) !== null;
-  if (!isLikeLeg || legs.length === 0 || legs.some((leg) => path.basename(leg) === name))
-    return null;
-  const hint = `the name comes first, so repeat the command with a name before ${name}`;
-  return { effect: `${name} is taken as the name of the mirror, not as a leg`, hint };
 }
 
 /** On a terminal the legs may be chosen from a list. */

@@ -35,6 +35,7 @@ import type { Environment } from '../environment.ts';
 import { documentOf, formatMirror } from '../output/format-new-mirror.ts';
 import { printAnswer } from '../output/print-answer.ts';
 import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
+import { confirmName } from '../prompts/confirm-name.ts';
 
 export const command: Command = {
   args: [
@@ -120,6 +121,7 @@ export const command: Command = {
     if (flags.has('lvm') || flags.has('read-write')) refuseExisting(paths, name);
     else checkMirrorName(name);
     refuseForeignLegs('import', name, words, flags.words(), environment.cwd);
+    await confirmName(environment, flags, 'import', [name, ...words]);
     return (flags.has('lvm') ? importLvm : importLegs)(environment, paths, name, words, flags);
   },
 };

@@ -9,8 +9,8 @@ import { Bench } from '../run-command.ts';
 const FIXTURES = path.resolve(import.meta.dirname, '../../../fixtures/lvm-and-md');
 
 describe.each([
-  ['a.img b.img', 'a.img', 'with a name before a.img, after: mirrorctl remove a.img'],
-  ['first second', 'first', 'with a name before first, after: mirrorctl remove first'],
+  ['a.img b.img', 'a.img', 'mirrorctl create NAME a.img b.img --size 1M'],
+  ['first second', 'first', 'mirrorctl create NAME first second --size 1M'],
 ])('create %s', (words, name, meant) => {
   async function create(options: Partial<Bench>, ...flags: string[]) {
     const bench = Object.assign(new Bench(), options);
@@ -19,8 +19,14 @@ describe.each([
     return { ...ran, asked: bench.asked, exists: existsSync(bench.at(`state/${name}.json`)) };
   }
 
-  test('warns a script, and goes on', async () => {
-    expect(await create({})).toMatchObject({ exists: true, aside: expect.stringContaining(meant) });
+  test('makes nothing in a script, and prints the command that was meant', async () => {
+    const aside = expect.stringContaining(meant);
+    expect(await create({})).toMatchObject({ code: 64, exists: false, aside });
+  });
+
+  test('only warns with --yes', async () => {
+    const aside = expect.stringContaining('is taken as');
+    expect(await create({}, '--yes')).toMatchObject({ exists: true, aside });
   });
 
   test('asks on a terminal, unless --yes is given', async () => {
@@ -52,3 +58,10 @@ for (const array of ['md-internal', 'md-metadata10']) {
     expect((await bench.run('import', 'm', '--lvm', 'vda.img')).aside).toMatch(way);
   });
 }
+
+test('import without a name prints the command that was meant', async () => {
+  const bench = new Bench();
+  bench.legs(2 ** 20);
+  const { code, aside } = await bench.run('import', 'a.img', 'b.img');
+  expect([code, aside]).toEqual([64, expect.stringContaining('mirrorctl import NAME a.img b.img')]);
+});
