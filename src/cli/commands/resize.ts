@@ -1,14 +1,15 @@
 /** `mirrorctl resize NAME SIZE`: changes the size of a mirror. */
 
 import { adviseLargerLeg } from '../../cluster/setup/leg-advice.ts';
-import { formatAdvice } from '../../core/advice.ts';
-import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
+import { type Advice, formatAdvice, step, command as words } from '../../core/advice.ts';
+import { EXIT, type ExitCode, expected, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { formatBytes, parseSize } from '../../core/sizes.ts';
 import { LABEL_BYTES } from '../../io/identity/label-storage.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { formatPlace } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
+import { commandsToFinishCopy } from '../../schema/status/wait-advice.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import type { Flags } from '../args/parse-arguments.ts';
@@ -48,6 +49,20 @@ function formatRemedy(name: string, leg: string): string {
   return isNbdUri(leg) ? 'enlarge it, and restart its server' : 'enlarge it';
 }
 
+/** For a leg that is too small, but is being replaced: enlarging it would be wasted. */
+async function adviseWaiting(mirror: Mirror, size: string, flags: Flags): Promise<Advice> {
+  const finish = commandsToFinishCopy(await mirror.definition(), await mirror.status());
+  const resize = words`mirrorctl resize ${mirror.name} ${size} ${flags.words()}`;
+  return [step('let the replacement end first: ', ...finish, resize)];
+}
+
+async function isLeavingLegTooSmall(mirror: Mirror, error: MirrorError): Promise<boolean> {
+  if (error.code !== 'LEG_TOO_SMALL') return false;
+  const { findLargestSize } = await import('../../mirror/changes/largest-size.ts');
+  const largest = await findLargestSize(await mirror.definition(), false).catch(expected);
+  return !(largest instanceof MirrorError) && largest.smallest.stage === 'leaving';
+}
+
 async function growToLargest(
   environment: Environment,
   flags: Flags,
@@ -60,6 +75,11 @@ async function growToLargest(
   const definition = await mirror.definition();
   const growLegs = flags.has('grow-legs');
   const { sizeBytes, smallest } = await findLargestSize(definition, growLegs);
+  if (smallest.stage === 'leaving') {
+    const message = `leg ${formatPlace(smallest)} limits the size of ${mirror.name} until it is replaced`;
+    const hint = await adviseWaiting(mirror, 'max', flags);
+    throw new MirrorError('MIRROR_BUSY', message, { mirror: mirror.name }, hint);
+  }
   // A script gets the usual document, with a plan that changes nothing.
   if (sizeBytes === definition.sizeBytes && !flags.has('json')) {
     const remedy = formatRemedy(mirror.name, smallest.path);
@@ -98,7 +118,7 @@ export const command: Command = {
   ],
   notes: [
     'After growing, recovery copies the new regions. The block device of `attach` grows while it is in use, and the command names the next step, such as resize2fs. Other clients must reconnect, because NBD cannot announce a resize.',
-    `max leaves the last ${formatBytes(LABEL_BYTES)} of a disk free for its label, ends with the partition of a leg, and never shrinks the mirror. With --grow-legs, image files do not limit it.`,
+    `max leaves the last ${formatBytes(LABEL_BYTES)} of a disk free for its label, ends with the partition of a leg, and never shrinks the mirror. With --grow-legs, image files do not limit it. It is refused while only a leg that is being replaced limits it.`,
     'Spares that are image files on this machine grow with the mirror.',
     'Before shrinking, shrink the file system and disconnect all clients. The question says whether the file system fits. The mirror loses the data beyond the new size. Image files keep their size.',
     'The region size does not change. A log in a file grows if necessary; a log on a device must be large enough.',
@@ -109,10 +129,13 @@ export const command: Command = {
     if (input.one('SIZE') === 'max') return await growToLargest(environment, flags, mirror);
     const sizeBytes = await newSize(mirror, input.one('SIZE'));
     const growLegs = flags.has('grow-legs');
-    return await changeMirror(environment, flags, mirror, {
-      change: 'resize',
-      sizeBytes,
-      growLegs,
-    });
+    const change = { change: 'resize', sizeBytes, growLegs } as const;
+    try {
+      return await changeMirror(environment, flags, mirror, change);
+    } catch (error) {
+      if (!(error instanceof MirrorError && (await isLeavingLegTooSmall(mirror, error))))
+        throw error;
+      throw error.withHint(await adviseWaiting(mirror, input.one('SIZE'), flags));
+    }
   },
 };

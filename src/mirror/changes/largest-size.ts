@@ -6,7 +6,7 @@ import { SECTOR_BYTES } from '../../core/units.ts';
 import type { DeviceContent } from '../../io/identity/device-content.ts';
 import { openLeg } from '../../legs/local-or-remote.ts';
 import { findDoubt, measureLeg } from '../../legs/sources/leg-room.ts';
-import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
+import type { LegDefinition, LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 import { readStatus } from '../status/read-status.ts';
 
@@ -14,8 +14,10 @@ interface LargestSize {
   /** Never less than the present size. */
   readonly sizeBytes: number;
   /** The leg that allows no more. */
-  readonly smallest: LegPlace;
+  readonly smallest: LegDefinition;
 }
+
+const isLeaving = ({ leg }: { readonly leg: LegDefinition }): boolean => leg.stage === 'leaving';
 
 /** `growsFiles`: image files are no limit. Throws USAGE, or the error of a leg that is missing. */
 export async function findLargestSize(
@@ -23,9 +25,13 @@ export async function findLargestSize(
   growsFiles: boolean,
 ): Promise<LargestSize> {
   const { name, legs, sizeBytes: presentBytes, sectorBytes = SECTOR_BYTES } = definition;
-  const rooms = await Promise.all(legs.map((leg) => measureLeg(leg, presentBytes)));
+  const rooms = await Promise.all(
+    legs.map(async (leg) => ({ ...(await measureLeg(leg, presentBytes)), leg })),
+  );
+  // Of legs with the same room, one that stays comes first.
   const [least] = rooms
     .filter(({ isExtensible }) => !(growsFiles && isExtensible))
+    .toSorted((one, other) => Number(isLeaving(one)) - Number(isLeaving(other)))
     .toSorted((one, other) => one.toLabelBytes - other.toLabelBytes);
   if (least === undefined) {
     const message = `all legs of ${name} are image files, so with --grow-legs it has no largest size`;
@@ -34,7 +40,8 @@ export async function findLargestSize(
   }
   const { leg, toLabelBytes } = least;
   const sizeBytes = Math.max(presentBytes, toLabelBytes - (toLabelBytes % sectorBytes));
-  if (sizeBytes > presentBytes) await refuseDoubts(definition, sizeBytes, growsFiles);
+  if (sizeBytes > presentBytes && !isLeaving(least))
+    await refuseDoubts(definition, sizeBytes, growsFiles);
   return { sizeBytes, smallest: leg };
 }
 

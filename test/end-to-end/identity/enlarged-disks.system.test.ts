@@ -118,3 +118,24 @@ testUnless(noLoopDevices)(
     expect((await mirror.run('activate', 'm', '-n')).stderr).toContain('nothing to copy');
   },
 );
+
+test.each([
+  ['max', 'MIRROR_BUSY'],
+  ['8M', 'LEG_TOO_SMALL'],
+])('resize %s advises to wait for a leg that is being replaced', async (size, code) => {
+  const directory = scratchDirectory();
+  const [large = '', small = '', next = ''] = [8, 6, 8].map((mebibytes, index) =>
+    makeFile(`${directory}/leg${index}`, mebibytes * MIB, 'zero'),
+  );
+  const mirror = new InProcessMirror(directory, [large, small]);
+  await mirror.do('create', 'm', large, small, '--size', '4M');
+  await mirror.activate();
+  await mirror.do('recovery', 'pause', 'm');
+  await mirror.do('leg', 'replace', 'm', small, next);
+
+  const { stderr } = await mirror.run('resize', 'm', size);
+  expect(stderr).toContain(`[${code}]; let the replacement end first: `);
+  for (const line of stderr.trim().split('first: ')[1]?.split(' && ') ?? [])
+    await mirror.do(...line.split(' ').slice(1));
+  expect((await mirror.status()).sizeBytes).toBe(8 * MIB);
+});
