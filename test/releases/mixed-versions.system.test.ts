@@ -316,9 +316,8 @@ testUnless(second.reason)(
       /cannot change hold-on-failure.*restart it: mirrorctl deactivate m/,
     );
     await runLines(old, 'leg set m 1 --prefer', 'deactivate m --yes');
-    expect((await current.do('set', 'm')).match(/^\S+(?= .*stored$)/gm)).toEqual([
-      'throttle',
-      'read-policy',
-    ]);
+    const { settings } = JSON.parse(await current.do('set', 'm', '--json'));
+    const stored = settings.filter(({ source }) => source === 'stored');
+    expect(stored.map(({ key }) => key)).toEqual(['throttle', 'read-policy']);
   },
 );

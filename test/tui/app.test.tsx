@@ -197,7 +197,7 @@ test('S lists all settings on 80x24, and changes one after a confirmation', asyn
   app.dashboard.resize(80, 24);
   await app.until(/OK/);
   app.press('S');
-  await app.until(/Settings of m0/, /spare-after +10m +10m +default/);
+  await app.until(/Settings of m0/, /spare-after +10m +10m +wait before a spare takes over/);
   app.press('j'.repeat(40));
   await app.until(/read-only +off/, /on\.EVENT/);
   app.press('\r');

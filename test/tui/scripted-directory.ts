@@ -6,6 +6,7 @@ import { formatSettings } from '../../src/cli/output/format-settings.ts';
 import type { Advice } from '../../src/core/advice.ts';
 import { MirrorError } from '../../src/core/errors.ts';
 import { quoted } from '../../src/core/printable.ts';
+import { byteCount } from '../../src/core/units.ts';
 import { reportSettings } from '../../src/schema/settings/setting-report.ts';
 import type {
   CommandMessage,
@@ -92,7 +93,8 @@ export class ScriptedDirectory implements StateDirectory {
   }
 
   async settings() {
-    return formatSettings({ settings: reportSettings([], null) }).slice(1);
+    const mirror = { legs: [], log: { type: 'core' }, regionSizeBytes: byteCount(4096) } as const;
+    return formatSettings({ settings: reportSettings([], null) }, mirror).slice(1);
   }
 
   run(words: readonly string[], _columns: number, send: (message: CommandMessage) => void) {

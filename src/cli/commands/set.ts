@@ -5,6 +5,7 @@ import { EXIT, type ExitCode } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import { HOOKED_EVENTS, ROWS } from '../../schema/settings/setting-rules.ts';
+import { readDefinition } from '../../state-dir/definition-file.ts';
 import { findEnabledService } from '../../state-dir/service-unit.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
@@ -18,13 +19,14 @@ import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 
 const SCHEMA = 'mirrorctl.set/1';
 
+const ALL_SETTINGS = 'Their values, and the settings that cannot apply here: mirrorctl help set';
+
 const SETTING_NOTES: readonly string[] = [...ROWS].map(([key, setting]) => {
   const { help, values, initial, initialWithEtcd, format, needsRestart } = setting;
-  const fresh = initial === undefined ? '' : `, for a new mirror ${format(initial)}`;
   const inEtcd =
-    initialWithEtcd === undefined ? '' : `, for a new one in etcd ${format(initialWithEtcd)}`;
+    initialWithEtcd === undefined ? '' : `, with a log in etcd ${format(initialWithEtcd)}`;
   const restart = needsRestart ? ' Needs a restart.' : '';
-  return `${key}: ${help}. Values: ${values}. Default: ${format(setting.default)}${fresh}${inEtcd}.${restart}`;
+  return `${key}: ${help}. Values: ${values}. Default: ${format(initial ?? setting.default)}${inEtcd}.${restart}`;
 });
 
 export const command: Command = {
@@ -95,7 +97,9 @@ export const command: Command = {
       ? mirror.settings()
       : mirror.set({ pairs, resets, dryRun, confirm, foresee, canAsk: environment.canAsk }));
     printNotes(environment, report.warnings, name);
-    const lines = shows ? formatSettings(report) : formatSettingChanges(name, report, dryRun);
+    const lines = shows
+      ? [...formatSettings(report, readDefinition(mirror.paths, name)), '', ALL_SETTINGS]
+      : formatSettingChanges(name, report, dryRun);
     const document = { schema: SCHEMA, mirror: name, dryRun, ...report };
     printAnswer(environment, flags, document, lines);
     return EXIT.ok;

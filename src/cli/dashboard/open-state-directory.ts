@@ -14,7 +14,7 @@ import { type UnknownMirror, usableAsLegs } from '../../legs/scan-storage.ts';
 import type { FoundSource } from '../../legs/sources/next-commands.ts';
 import { Mirror } from '../../mirror/mirror.ts';
 import { formatPlace } from '../../schema/definition.ts';
-import { listMirrors } from '../../state-dir/definition-file.ts';
+import { listMirrors, readDefinition } from '../../state-dir/definition-file.ts';
 import { locateMirror } from '../../state-dir/locate-daemon.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import type { Candidate, ExplainedRow, Scan, StateDirectory } from '../../tui/state-directory.ts';
@@ -52,7 +52,10 @@ export async function openStateDirectory(
     backups: (directory, signal) => listBackups(run, directory, signal),
     source: (name) => daemonSource(open(name)),
     explain: (name, region) => explainRegion(open(name), region).catch(() => []),
-    settings: async (name) => formatSettings(await open(name).settings()).slice(1),
+    settings: async (name) => {
+      const mirror = open(name);
+      return formatSettings(await mirror.settings(), readDefinition(mirror.paths, name)).slice(1);
+    },
     complete: (words) => complete([...global, ...words], environment, table).catch(() => []),
     run,
   };

@@ -1,6 +1,9 @@
 /** The texts of `set`: all settings as a table, and what a change has done. */
 import { printable } from '../../core/printable.ts';
 import type { SettingState, SettingsReport } from '../../schema/settings/setting-report.ts';
+import { findSetting } from '../../schema/settings/setting-rules.ts';
+import { HOOK, type SettingContext } from '../../schema/settings/setting-table.ts';
+import { findInapplicableKeys } from '../../schema/settings/without-effect.ts';
 import { tableLines } from './text-layout.ts';
 
 /** A longer cell, such as a command, shifts only the rest of its own line. */
@@ -8,20 +11,33 @@ const COLUMN_WIDTH_MAX = 20;
 
 const shown = (value: string): string => (value === '' ? '-' : printable(value));
 
-export function formatSettings({ settings }: Pick<SettingsReport, 'settings'>): string[] {
+/** Leaves out the settings that cannot apply to the mirror, unless someone has changed them. */
+export function formatSettings(
+  { settings }: Pick<SettingsReport, 'settings'>,
+  mirror: SettingContext,
+): string[] {
+  const inapplicable = findInapplicableKeys(settings, mirror);
+  const listed = settings.filter(
+    (one) =>
+      !inapplicable.includes(one.key) || one.value !== one.default || formatState(one) !== '',
+  );
   const rows = [
-    ['SETTING', 'VALUE', 'DEFAULT', 'SOURCE'],
-    ...settings.map((one) => [one.key, shown(one.value), shown(one.default), formatSource(one)]),
-    ['on.EVENT', '-', '-', 'default'],
+    ['SETTING', 'VALUE', 'DEFAULT', 'MEANING'],
+    ...listed.map((one) => {
+      const { summary } = findSetting(one.key) ?? HOOK;
+      return [one.key, shown(one.value), shown(one.default), summary + formatState(one)];
+    }),
+    ['on.EVENT', '-', '-', HOOK.summary],
   ];
   return tableLines(rows, ['left', 'left', 'left', 'left'], COLUMN_WIDTH_MAX);
 }
 
-function formatSource({ source, activeValue, overridden, needsRestart }: SettingState): string {
+/** Empty if the value is the one in use. */
+function formatState({ activeValue, overridden, needsRestart }: SettingState): string {
   const now = shown(activeValue ?? '');
-  if (overridden) return `${source}; this activation has ${now}`;
-  if (!needsRestart) return source;
-  return `${source}; needs a restart${activeValue === null ? '' : ` (now ${now})`}`;
+  if (overridden) return `; this activation has ${now}`;
+  if (!needsRestart) return '';
+  return `; needs a restart${activeValue === null ? '' : ` (now ${now})`}`;
 }
 
 export function formatSettingChanges(

@@ -79,7 +79,7 @@ export async function showSettings(mirror: MirrorAccess): Promise<SettingsReport
   const [definition, shared] = await readStore(mirror, []);
   const own = readStoredSettings(mirror.paths, definition);
   const stored = withPolicies(withShared(own, shared?.pairs), definition);
-  return report(mirror, stored, await askDaemon(mirror, null), []);
+  return report(definition, stored, await askDaemon(mirror, null), []);
 }
 
 /** After an error nothing is changed, unless its message says so. */
@@ -105,7 +105,7 @@ export async function changeSettings(
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
     const daemon = await askDaemon(mirror, null);
     const reportWith = (answer: DaemonAnswer, ofLabels: readonly string[] = []): SettingsReport => {
-      const { settings, warnings } = report(mirror, after, answer, changes);
+      const { settings, warnings } = report(plan.definition, after, answer, changes);
       const unused = findSettingsWithoutEffect(change.pairs, settings, plan.definition);
       return {
         settings,
@@ -286,7 +286,7 @@ async function planSettings(
   const base = resets ? withPolicies(withShared(initial, shared?.pairs), definition) : before;
   const isKept = ([key, text]: SettingPair): boolean =>
     text !== '' && !(isPolicy(key) && text === textOf([], key));
-  const after = overlay(base, given).filter(isKept);
+  const after = overlay(base, withDefaults(given, definition)).filter(isKept);
   const reset = resets ? [...local, ...initial].filter(([key]) => findSetting(key)) : [];
   const keys = [...new Set([...reset, ...given].map(([key]) => key))];
   refuseUnfit(given.filter(isKept), definition);
@@ -298,6 +298,12 @@ async function planSettings(
     after: textOf(after, key),
   }));
   return { definition, shared, local, before, after, changes };
+}
+
+/** `KEY=` gives what a new mirror has. For some settings, that differs from storing nothing. */
+function withDefaults(given: readonly SettingPair[], definition: MirrorDefinition): SettingPair[] {
+  const initial = new Map(initialSettings(definition));
+  return given.map(([key, text]) => [key, text || (initial.get(key) ?? '')]);
 }
 
 /** Refuses what would let the next activation fail, as far as `keys` are the cause. */
@@ -406,13 +412,16 @@ function predict(daemon: DaemonAnswer, changes: SettingsReport['changes']): Daem
 }
 
 function report(
-  { name }: MirrorAccess,
+  definition: MirrorDefinition,
   stored: readonly SettingPair[],
   daemon: DaemonAnswer,
   changes: SettingsReport['changes'],
 ): SettingsReport {
+  const { name } = definition;
+  const initial = initialSettings(definition);
   if (typeof daemon !== 'string') {
-    return { settings: reportSettings(stored, daemon), changes, warnings: daemon.warnings };
+    const settings = reportSettings(stored, daemon, initial);
+    return { settings, changes, warnings: daemon.warnings };
   }
   const needsRestart = ({ key, source }: SettingState): boolean => {
     if (daemon === 'earlier' && source === 'stored' && !isPolicy(key)) return true;
@@ -420,7 +429,7 @@ function report(
     const isChanged = changes.some((one) => one.key === key && one.before !== one.after);
     return daemon !== 'none' && isChanged && requireSetting(key).needsRestart === true;
   };
-  const settings = reportSettings(stored, null).map((one) => ({
+  const settings = reportSettings(stored, null, initial).map((one) => ({
     ...one,
     needsRestart: needsRestart(one),
   }));

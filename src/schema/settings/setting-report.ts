@@ -5,6 +5,7 @@ export interface SettingState {
   readonly key: string;
   /** What an activation without flags uses. Empty for a hook that is not set. */
   readonly value: string;
+  /** What a new mirror has, and `KEY=` returns to. */
   readonly default: string;
   readonly source: 'default' | 'stored';
   /** What the daemon of this machine uses; null: there is none, or it does not tell. */
@@ -38,16 +39,17 @@ export function textOf(pairs: readonly SettingPair[], key: string): string {
   return new Map(pairs).get(key) ?? setting.format(setting.default);
 }
 
-/** `stored`: also the policies. `active`: null without a daemon that tells. */
+/** `stored`: also the policies. `active`: null without a daemon that tells. `initial`: what a new mirror stores. */
 export function reportSettings(
   stored: readonly SettingPair[],
   active: InEffect | null,
+  initial: readonly SettingPair[] = [],
 ): SettingState[] {
   const running = Object.entries(active?.values ?? {});
   const others = [...stored, ...running].map(([key]) => key).sort();
   const keys = [...new Set([...ROWS.keys(), ...others])].filter((key) => findSetting(key));
   return keys.map((key) => {
-    const [value, standard] = [textOf(stored, key), textOf([], key)];
+    const [value, standard] = [textOf(stored, key), textOf(initial, key)];
     const activeValue = active && textOf(running, key);
     const overridden = active?.overridden.includes(key) ?? false;
     return {

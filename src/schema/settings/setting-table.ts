@@ -44,11 +44,16 @@ export type SettingContext = Pick<MirrorDefinition, 'legs' | 'log' | 'regionSize
 type SettingTexts = ReadonlyMap<string, string>;
 
 export interface Setting<Value = unknown> extends Kind<Value> {
+  /** Applies if nothing is stored. */
   readonly default: Value;
-  /** Stored by `create` and `import`, so that mirrors that exist already keep the default. */
+  /** The default that users see. `create`, `import` and `KEY=` store it, so that older mirrors do not change. */
   readonly initial?: Value;
   /** Replaces `initial` for a mirror with a log in etcd. */
   readonly initialWithEtcd?: Value;
+  /** For the list of settings, whose lines fit 80 columns. */
+  readonly summary: string;
+  /** It is listed even while it has no effect, because it is set before, or sets, what it needs. */
+  readonly isAlwaysListed?: true;
   /** Starts in lower case, no full stop. */
   readonly help: string;
   /** An active mirror keeps the value with which it was activated. */
@@ -105,6 +110,7 @@ export const SETTINGS = {
   'check-every': row(periodOrOff(1000, ['30d', '7d']), {
     default: null,
     initial: 30 * DAY_MS,
+    summary: 'time between checks of the legs',
     help: 'compare the legs when the last complete check is this old',
     withoutEffect: (others, { legs }) => {
       if (isReadOnly(others)) return 'a read-only mirror is not checked';
@@ -114,12 +120,14 @@ export const SETTINGS = {
   }),
   'check-hours': row(hoursOrAny, {
     default: null,
+    summary: 'times of day for those checks',
     help: 'run the scheduled check only between these local times, and pause it outside them',
     withoutEffect: (others) =>
       others.get('check-every') === 'off' ? 'it needs check-every' : null,
   }),
   'spare-after': row(periodOrOff(0, ['10m', '1h']), {
     default: SPARE_AFTER_MS,
+    summary: 'wait before a spare takes over',
     help: 'replace a leg by a spare when it has been out or failing for this time',
     withoutEffect: (others) =>
       isReadOnly(others) ? 'no spare takes over in a read-only mirror' : null,
@@ -127,11 +135,13 @@ export const SETTINGS = {
   mail: row(mailAddresses, {
     default: null,
     flagOf: 'create',
+    summary: 'address that gets the alerts',
     help: 'send each alert to this address, with sendmail',
   }),
   checksums: row(onOrOff, {
     default: false,
     flagOf: 'create',
+    summary: 'detect and heal damaged blocks',
     help: 'keep a checksum of each 4 KiB, verify reads, and heal damaged blocks from another leg',
     refuse: (isOn, { log, regionSizeBytes }) => {
       if (!isOn) return null;
@@ -141,11 +151,14 @@ export const SETTINGS = {
   }),
   backups: row(onOrOff, {
     default: false,
+    summary: 'record changes for backups',
     help: 'record what changes, and serve views of one moment to `backup create`',
     isShared: true,
   }),
   'backup-to': row(pathOrNone('directory'), {
     default: null,
+    summary: 'directory of scheduled backups',
+    isAlwaysListed: true,
     help: 'make backups in DIR by schedule, and verify them as often as the mirror is checked; also sets backups=on',
     isShared: true,
     withoutEffect: (others) =>
@@ -153,12 +166,14 @@ export const SETTINGS = {
   }),
   'backup-every': row(periodOrOff(1000, ['1d', '6h']), {
     default: DAY_MS,
+    summary: 'time between those backups',
     help: 'make a backup when the last one in backup-to is this old',
     isShared: true,
     withoutEffect: (others) => (others.get('backup-to') === 'none' ? 'it needs backup-to' : null),
   }),
   'backup-freeze': row(pathOrNone('directory'), {
     default: null,
+    summary: 'mount to freeze for a backup',
     help: 'freeze the file system that is mounted on DIR for the moment of each local backup',
     isShared: true,
     withoutEffect: withoutBackups,
@@ -166,24 +181,28 @@ export const SETTINGS = {
   'backup-listen': row(addresses, {
     default: [],
     needsRestart: true,
+    summary: 'more addresses for backups',
     help: 'serve backups at unix:PATH or tcp:HOST:PORT, besides unix:RUNTIME_DIR/NAME.bak',
     refuse: refuseLongPaths,
     withoutEffect: withoutBackups,
   }),
   'backup-scratch': row(pathOrNone('directory'), {
     default: null,
+    summary: 'scratch space during a backup',
     help: 'keep blocks that are overwritten during a backup in DIR instead of the state directory',
     withoutEffect: withoutBackups,
   }),
   throttle: row(speedLimit, {
     default: null,
     flagOf: 'activate',
+    summary: 'speed limit of recovery',
     help: 'limit recovery to a percentage of the time or to a rate',
   }),
   'keep-marked': row(sizeOrZero, {
     default: 64 * 2 ** 30,
     // A leg that dies with its machine is behind in all kept extents.
     initialWithEtcd: 8 * 2 ** 30,
+    summary: 'busy space kept marked in the log',
     help: 'keep up to SIZE of busy extents marked in the log: scattered writes are faster, and more is copied after a crash',
     withoutEffect: (others, { log, legs }) => {
       if (log.type === 'core') return 'the marks of a core log cost nothing';
@@ -194,72 +213,87 @@ export const SETTINGS = {
   listen: row(addresses, {
     ...AT_ACTIVATION,
     default: [],
+    summary: 'addresses at which NBD is served',
     help: 'serve NBD at unix:PATH or tcp:HOST:PORT; default unix:RUNTIME_DIR/NAME.nbd',
     refuse: refuseLongPaths,
   }),
   'socket-group': row(groupOrNone, {
     default: null,
     flagOf: 'activate',
+    summary: 'group that may connect',
     help: 'let the members of this group connect to the unix sockets for NBD',
     withoutEffect: withoutUnixSocket,
   }),
   'socket-mode': row(socketMode, {
     default: null,
     flagOf: 'activate',
+    summary: 'file mode of the sockets',
     help: 'file mode of the unix sockets for NBD; auto (default) is 0660 with a group, else 0600',
     withoutEffect: withoutUnixSocket,
   }),
   'tls-certificates': row(pathOrNone('directory'), {
     ...AT_ACTIVATION,
     default: null,
+    summary: 'certificates that encrypt TCP',
+    isAlwaysListed: true,
     help: 'encrypt TCP connections with the certificates in DIR: ca-cert.pem, server-cert.pem, server-key.pem; clients need one of the same authority',
     withoutEffect: withoutTcp,
   }),
   'tls-psk': row(pathOrNone('file'), {
     ...AT_ACTIVATION,
     default: null,
+    summary: 'keys that encrypt TCP',
+    isAlwaysListed: true,
     help: 'encrypt TCP connections with the keys in FILE, lines of USER:HEXKEY; clients need one of them',
     withoutEffect: withoutTcp,
   }),
   plain: row(onOrOff, {
     ...AT_ACTIVATION,
     default: false,
+    summary: 'serve other hosts unencrypted',
     help: 'serve other hosts without encryption, to any client',
   }),
   io: row(choice('BACKEND', ['auto', 'uring', 'fs']), {
     ...AT_ACTIVATION,
     default: 'auto',
+    summary: 'I/O backend: uring or fs',
     help: 'I/O backend: uring (io_uring), fs (Node.js), or auto (default): uring if available',
   }),
   direct: row(directLegs, {
     ...AT_ACTIVATION,
     default: false,
     initial: 'disks',
+    summary: 'bypass the page cache',
     help: 'bypass the page cache (O_DIRECT) where file system and alignment allow it; with direct=disks, only for legs that are block devices, and only if io_uring is used',
   }),
   compare: row(onOrOff, {
     ...AT_ACTIVATION,
     default: false,
+    summary: 'recovery writes only differences',
     help: 'let recovery compare the legs and write only blocks that differ',
   }),
   degraded: row(choice('MODE', ['auto', 'yes', 'no']), {
     ...AT_ACTIVATION,
     default: 'auto',
+    summary: 'activate although a leg is missing',
     help: 'activate without legs that are missing, unreadable or too small: auto (default), only if the source is present; yes, also without the source; no, never',
   }),
   'io-timeout': row(timeLimit, {
     ...AT_ACTIVATION,
     default: null,
+    summary: 'time until a stalled leg fails',
     help: `treat a leg or log as failed if it makes no progress for SECS seconds; default ${IO_TIMEOUT_MS / 1000}, but ${SERVER_SILENCE_MS_MAX / 1000} for a remote leg that is silent while another leg is complete`,
   }),
   'wait-for-last-leg': row(choice('MODE', ['auto', 'on', 'off']), {
     default: 'auto',
     initialWithEtcd: 'on',
+    summary: 'wait while the last leg is away',
     help: 'while the last complete leg is unplugged, or remote and cannot be reached, let requests wait beyond io-timeout instead of failing: on, off, or auto (default), which is on with hold-on-failure, and otherwise waits for a limited time for an unplugged disk',
   }),
   join: row(choice('MODE', ['exclusive', 'standby', 'shared']), {
     ...AT_ACTIVATION,
     default: 'exclusive',
+    summary: 'use alone, stand by, or share',
     help: 'with a log in etcd: use the mirror alone (exclusive, the default), or as with --standby or --shared',
     refuse: (mode, { log }) =>
       mode === 'exclusive' || log.type === 'etcd' ? null : 'it requires a log in etcd',
@@ -268,10 +302,12 @@ export const SETTINGS = {
     ...AT_ACTIVATION,
     default: LEASE_SECONDS.max,
     isShared: true,
+    summary: 'silence before a takeover',
     help: `with a log in etcd: let other machines take over when this one has not answered for SECS seconds, from ${LEASE_SECONDS.min} to ${LEASE_SECONDS.max}; default ${LEASE_SECONDS.max}`,
   }),
   run: row(unitNames, {
     default: [],
+    summary: 'units that follow the mirror',
     help: 'with a log in etcd: start these units of systemd, in this order, on the machine whose service has the mirror',
     isShared: true,
     refuse: (units, { log }) => {
@@ -279,14 +315,17 @@ export const SETTINGS = {
       const own = units.find((unit) => /^mirrorctl(@|-run@|-leg@|-etcd\.|-cluster\.)/.test(unit));
       return own === undefined ? null : `${own} must also run on a standby`;
     },
-    withoutEffect: (others) =>
-      others.get('join') === 'shared' ? 'no units are started in shared use' : null,
+    withoutEffect: (others, { log }) => {
+      if (log.type !== 'etcd') return 'it requires a log in etcd';
+      return others.get('join') === 'shared' ? 'no units are started in shared use' : null;
+    },
   }),
 } as const;
 
 /** The row of each `on.EVENT`. */
 export const HOOK: Setting<string> = row(shellCommand, {
   default: '',
+  summary: 'command to run at an event',
   help: 'run a shell command when an event occurs: health-changed, mismatch, any, …',
 });
 
@@ -305,6 +344,7 @@ function policy<Field extends keyof Policies>(
 export const POLICIES = {
   'read-policy': policy('readPolicy', readsFrom, {
     default: 'queue',
+    summary: 'which leg is read',
     help: 'leg to read from in regions that are in sync: primary, round-robin, queue (default: the least busy leg that is not slow) or leg:N',
     refuse: (reads, { legs }) =>
       Number(reads.slice('leg:'.length)) >= legs.length
@@ -313,19 +353,23 @@ export const POLICIES = {
   }),
   'on-log-failure': policy('onLogFailure', choice('core|readonly|hold', LOG_FAILURE_POLICIES), {
     default: 'core',
+    summary: 'what writes do if the log fails',
     help: 'writes after a failure of the log: core (default) accepts them, and the next activation copies all regions; readonly fails writes to regions that are not marked yet; hold blocks these until `log reattach`',
   }),
   'hold-on-failure': policy('holdOnFailure', onOrOff, {
     default: false,
+    summary: 'hold a write that a leg fails',
     help: 'if a write fails on a leg, block it until you run `leg clear`, `leg fail`, `leg replace` or `leg remove`; see also wait-for-last-leg',
   }),
   'handle-errors': policy('handleErrors', onOrOff, {
     default: true,
+    summary: 'fail over, and report errors',
     help: 'the feature handle_errors of dm-mirror: failover of the primary, and error events',
   }),
   'read-only': policy('readOnly', onOrOff, {
     default: false,
     needsRestart: true,
+    summary: 'activate read-only',
     help: 'activate the mirror read-only until `activate --read-write`',
   }),
 } as const;

@@ -6,7 +6,8 @@
 import type { MirrorDefinition } from '../definition.ts';
 import { isNbdUri } from '../nbd-uri.ts';
 import { type SettingState, textOf } from './setting-report.ts';
-import { ROWS, type SettingPair } from './setting-rules.ts';
+import { ROWS, type SettingPair, whyUnfit } from './setting-rules.ts';
+import type { Setting, SettingContext } from './setting-table.ts';
 
 /** Applies to a mirror with this kind of log, with a remote leg, or to any mirror. */
 type Scope = MirrorDefinition['log']['type'] | 'remote' | 'any';
@@ -58,7 +59,7 @@ export function findFlagsWithoutEffect(
 }
 
 /** The rules that the rows of setting-table.ts state for these settings and legs. */
-function rulesBeside(settings: readonly SettingState[], definition: MirrorDefinition): Rule[] {
+function rulesBeside(settings: readonly SettingState[], definition: SettingContext): Rule[] {
   const values = new Map(settings.map(({ key, value }) => [key, value]));
   return [...ROWS].flatMap(([key, { withoutEffect }]): Rule[] => {
     const why = withoutEffect?.(values, definition) ?? null;
@@ -72,8 +73,7 @@ export function findSettingsWithoutEffect(
   settings: readonly SettingState[],
   definition: MirrorDefinition,
 ): string[] {
-  const all = [...RULES.create, ...RULES.activate, ...rulesBeside(settings, definition)];
-  const rules = applying(all, definition);
+  const rules = applying(allRules(settings, definition), definition);
   const chosen = pairs.filter(([key, text]) => {
     // Each new mirror has `direct=disks`, whatever its legs are.
     return text !== '' && text !== textOf([], key) && `${key}=${text}` !== 'direct=disks';
@@ -87,7 +87,29 @@ export function findSettingsWithoutEffect(
   });
 }
 
-function applying(rules: readonly Rule[], { log, legs }: MirrorDefinition): FlagWithoutEffect[] {
+/** The keys whose values this mirror refuses or ignores, all but the default. */
+export function findInapplicableKeys(
+  settings: readonly SettingState[],
+  definition: SettingContext,
+): string[] {
+  // A rule for remote legs says nothing about the local ones.
+  const ofMirror = allRules(settings, definition).filter(([, scope]) => scope !== 'remote');
+  const rules = applying(ofMirror, definition);
+  const ofAllValues = new Set(rules.map(([flag]) => flag));
+  const cannotApply = ([key, row]: readonly [string, Setting]): boolean => {
+    const others = row.choices.filter((text) => text !== textOf([], key));
+    const isRefused =
+      others.length > 0 && others.every((text) => whyUnfit([key, text], definition));
+    return !row.isAlwaysListed && (isRefused || ofAllValues.has(key));
+  };
+  return [...ROWS].filter(cannotApply).map(([key]) => key);
+}
+
+function allRules(settings: readonly SettingState[], definition: SettingContext): Rule[] {
+  return [...RULES.create, ...RULES.activate, ...rulesBeside(settings, definition)];
+}
+
+function applying(rules: readonly Rule[], { log, legs }: SettingContext): FlagWithoutEffect[] {
   const scopes: Scope[] = ['any', log.type];
   if (legs.some(({ path }) => isNbdUri(path))) scopes.push('remote');
   return rules.flatMap(([flags, scope, why]) => {

@@ -99,7 +99,7 @@ export async function openSettingsMenu(dashboard: Dashboard): Promise<void> {
         run: () => openSettingForm(dashboard, name, label.split(' ')[0] ?? ''),
       }),
     );
-    const title = `Settings of ${name}: value, default, source`;
+    const title = `Settings of ${name}: value, default, meaning`;
     if (dashboard.overlay !== null) return;
     dashboard.showOverlay({ kind: 'menu', title, items, selected: 0, text: '' });
   } catch (error) {

@@ -48,7 +48,9 @@ test('a new mirror has the flags of create and a schedule, and the table fits 80
   const bench = await benchWithMirror('--read-policy', 'primary');
   expect(await stored(bench)).toEqual({ ...INITIAL, 'read-policy': 'primary' });
   const { out } = await bench.run('set', 'm0');
-  expect(out).toMatch(/^SETTING +VALUE +DEFAULT +SOURCE\ncheck-every +30d +off +stored\n/);
+  expect(out).toMatch(
+    /^SETTING +VALUE +DEFAULT +MEANING\ncheck-every +30d +30d +time between checks/,
+  );
   expect(out.split('\n').filter((line) => line.length > 80)).toEqual([]);
 });
 
@@ -69,7 +71,28 @@ test('values are stored in one form, with absolute paths, and KEY= removes them'
   });
   expect(readDefinition(bench.paths, 'm0').holdOnFailure).toBe(true);
   await bench.run('set', 'm0', ...Object.keys(all).map((key) => `${key}=`));
-  expect(await stored(bench)).toEqual({});
+  expect(await stored(bench)).toEqual(INITIAL);
+});
+
+test('KEY= gives each setting the value of a new mirror, which is listed as its default', async () => {
+  const bench = await benchWithMirror();
+  const { settings } = (await bench.json('set', 'm0')).document;
+  expect(settings.filter((one) => one.value !== one.default)).toEqual([]);
+  await bench.run('set', 'm0', 'check-every=off', 'direct=off');
+  await bench.run('set', 'm0', ...[...ROWS.keys()].map((key) => `${key}=`));
+  expect((await bench.json('set', 'm0')).document.settings).toEqual(settings);
+});
+
+test('the list leaves out the settings that cannot apply, unless they were changed', async () => {
+  const bench = await benchWithMirror();
+  const leftOut = async (): Promise<string[]> => {
+    const { out } = await bench.run('set', 'm0');
+    return [...ROWS.keys()].filter((key) => !out.includes(`\n${key} `));
+  };
+  const ofBackups = ['backup-every', 'backup-freeze', 'backup-listen', 'backup-scratch'];
+  expect(await leftOut()).toEqual([...ofBackups, 'join', 'lease', 'run']);
+  await bench.run('set', 'm0', 'backups=on', 'lease=5');
+  expect(await leftOut()).toEqual(['backup-every', 'join', 'run']);
 });
 
 test.each([

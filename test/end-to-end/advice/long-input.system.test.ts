@@ -101,7 +101,8 @@ test('each argument and flag of each command', async () => {
 test('each setting, also in a daemon', async () => {
   const mirror = await usedMirror();
   await mirror.activate();
-  const keys = (await mirror.do('set', 'm')).match(/^[a-z][\w.-]+(?= |=)/gm) ?? [];
+  const { settings } = JSON.parse(await mirror.do('set', 'm', '--json'));
+  const keys = [...settings.map(({ key }) => key), 'on.EVENT'];
   expect(keys).toContain('throttle');
   const bugs: string[] = [];
   for (const key of keys) {

@@ -30,7 +30,7 @@ async function isKilled(mirror: ScratchMirror, flush: number, words: string[]): 
 
 test('settings in two files are all old or all new, also after a later change', async () => {
   const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero');
-  await mirror.do('set', 'm', 'direct=');
+  await mirror.do('set', 'm', 'direct=off');
   const read = async (): Promise<string> =>
     `${(await mirror.do('set', 'm')).match(/(?<=^(direct|read-policy) +)\S+/gm)}`;
   const seen = new Set<string>();
@@ -44,7 +44,7 @@ test('settings in two files are all old or all new, also after a later change', 
     const isNew = found === 'on,leg:1';
     await mirror.do('leg', 'set', 'm', isNew ? '0' : '1', '--prefer');
     expect(await read()).toBe(isNew ? 'on,leg:0' : 'off,leg:1');
-    await mirror.do('set', 'm', 'direct=', 'read-policy=');
+    await mirror.do('set', 'm', 'direct=off', 'read-policy=');
   }
   expect([...seen]).toEqual(['off,queue', 'on,leg:1']);
 });

@@ -140,7 +140,7 @@ test('a policy changes for all machines, and a hook stays on its own', async () 
   await load.round();
   for (const machine of [first, second]) {
     const read = () => machine.do('set', 'm');
-    await expect.poll(read, WAIT_LIMIT).toMatch(/^hold-on-failure +on +off +stored$/m);
+    await expect.poll(read, WAIT_LIMIT).toMatch(/^hold-on-failure +on +off /m);
   }
   await load.end();
   expect(await second.do('set', 'm')).not.toContain('secret');

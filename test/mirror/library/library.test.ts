@@ -206,6 +206,7 @@ test('settings are stored, listed and renamed with their mirror', async () => {
   const { settings } = await (await mirror.rename('other')).settings();
   const stored = settings.filter(({ source }) => source === 'stored');
   expect(stored.map(({ key, value }) => `${key}=${value}`)).toEqual([
+    'check-every=30d',
     'direct=on',
     'io-timeout=1m30s',
   ]);

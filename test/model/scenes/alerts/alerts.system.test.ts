@@ -156,7 +156,7 @@ test('a mistyped leg is no alert, and deleted settings do not end the alerts', a
   expect((await mirror.run('activate', 'm', '--detach', '--source', 'typo')).exitCode).toBe(66);
   await mirror.activate();
   fs.rmSync(fileOf('settings'));
-  await poll(() => mirror.do('set', 'm')).toMatch(/on\.health-changed .* stored/);
+  await poll(() => mirror.do('set', 'm')).toMatch(/^on\.health-changed /m);
   expect(inbox.lines).toEqual([]);
 });
 
