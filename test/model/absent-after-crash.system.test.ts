@@ -322,6 +322,6 @@ test('import says how to look at a leg that has diverged, without a mirror', asy
   const first = `create m a b --size 48k --region-size 16k; ${ACTIVATE}; leg fail m a; write 0+4k`;
   const second = `lose-state; import m a | yes; ${ACTIVATE}; write 4k+4k; deactivate m`;
   expect(await dialogueOf(`${first}; ${second}; lose-state; import m a b`)).toMatch(
-    /to look at it first: losetup --find --show --read-only \S+b/,
+    /to look at them first: .*losetup --find --show --read-only \S+b/,
   );
 });
