@@ -30,9 +30,9 @@ export const FORMATS = {
   definition: { schema: 'mirrorctl.mirror/1' },
   /** In the place of the definition. */
   conversion: { schema: 'mirrorctl.conversion/1' },
-  /** Up to version 8, a stamp has no notes. */
+  /** Up to version 8, a stamp has no notes. Up to version 9, a leg has no connection, and is no witness. */
   stateFile: {
-    schema: 'mirrorctl.sidecar/9',
+    schema: 'mirrorctl.sidecar/10',
     migrations: {
       1: addIdentities,
       2: addPlaces,
@@ -42,6 +42,7 @@ export const FORMATS = {
       6: keepAsIs,
       7: keepAsIs,
       8: keepAsIs,
+      9: keepAsIs,
     },
   },
   settings: { schema: 'mirrorctl.settings/1' },

@@ -4,7 +4,8 @@
  */
 
 import { expected, MirrorError } from '../core/errors.ts';
-import { isProved, type LegJudgement } from '../engine/identity/judge-leg.ts';
+import { isProved } from '../engine/identity/judge-leg.ts';
+import { isServing } from '../engine/identity/may-serve.ts';
 import { blockNumberIn, identityAt } from '../io/identity/device-identity.ts';
 import { isGone } from '../io/identity/disk.ts';
 import { findReadFailure } from '../io/open/dead-device.ts';
@@ -19,21 +20,26 @@ import { openLeg } from '../legs/local-or-remote.ts';
 import type { LegDefinition } from '../schema/definition.ts';
 import { isNbdUri } from '../schema/nbd-uri.ts';
 import type { AbsentLeg, EngineSnapshot } from '../status/observation.ts';
-import type { ActiveStore } from './active-store.ts';
+import type { AbsentJudgement, ActiveStore } from './active-store.ts';
 
-/** `legs`: of a snapshot. A leg of which nothing was learned has no entry. */
+/** A leg of which nothing was learned has no entry. */
 export async function examineAbsentLegs(
   store: ActiveStore,
-  legs: EngineSnapshot['legs'],
+  takeSnapshot: () => Promise<EngineSnapshot>,
 ): Promise<ReadonlyMap<OpenDevice, AbsentLeg>> {
   const { definition, devices, missing } = store.table;
   const found = new Map<OpenDevice, AbsentLeg>();
+  const mayBeAbsent = (device: OpenDevice): boolean => device.kind === 'remote' || isGone(device);
+  if (missing.size === 0 && !devices.some(mayBeAbsent)) return found;
+  const snapshot = await takeSnapshot();
+  if (store.table.definition !== definition) return found;
   const looks = definition.legs.map(async ({ offline }, leg) => {
-    const { connection, isOffline, servedData = null } = legs[leg] ?? {};
-    const isDisconnected = isOffline && connection?.connected === false;
+    const { connection, isOffline } = snapshot.legs[leg] ?? {};
+    const isRefused = connection?.outage === 'foreign';
+    const isDisconnected = (isOffline || isRefused) && connection?.connected === false;
     const isAbsent = missing.has(leg) || isDisconnected || isGone(devices[leg] as OpenDevice);
     if (!isAbsent || offline !== undefined) return;
-    const absent = await examine(store, leg, servedData).catch(expected);
+    const absent = await examine(store, leg, snapshot).catch(expected);
     if (absent === null || absent instanceof MirrorError) return;
     found.set(devices[leg] as OpenDevice, absent);
   });
@@ -41,11 +47,10 @@ export async function examineAbsentLegs(
   return found;
 }
 
-/** `servedData`: what its server had when the leg was last connected. */
 async function examine(
   store: ActiveStore,
   leg: number,
-  servedData: string | null,
+  snapshot: EngineSnapshot,
 ): Promise<AbsentLeg | null> {
   const { definition, missing } = store.table;
   const { sizeBytes } = definition;
@@ -64,15 +69,16 @@ async function examine(
   if (short) return { fault: short, isInUse: false };
   // After a change of the mirror, the index may be that of another leg.
   if (store.table.definition !== definition) return null;
-  const verdict = await store.judgeLeg(leg, facts);
+  const verdict = await store.judgeLeg(leg, facts, snapshot);
   if (verdict === null)
     return { fault: { code: 'unusable', text: 'cannot be read' }, isInUse: false };
-  if (isProved(verdict) && hasOtherData(facts, servedData)) {
+  if (isProved(verdict) && hasOtherData(facts, snapshot.legs[leg]?.servedData ?? null)) {
     return { fault: { code: 'diverged', text: 'was changed by others' }, isInUse: false };
   }
   // The client of a leg that is open may be this process.
   const isInUse = missing.has(leg) && hasUser(place, sizeBytes, facts);
-  return { fault: faultOfVerdict(verdict, isInUse), isInUse };
+  const isUndecided = verdict.kind === 'unproved' && verdict.service === 'needs-owner';
+  return { fault: faultOfVerdict(verdict, isInUse), isInUse, isUndecided };
 }
 
 /** For a local disk that was dead at the activation. It gets one read, because each may take long. */
@@ -84,15 +90,19 @@ function findLastingFailure(
   return fault?.code === 'failed' && findReadFailure(path, offsetBytes) !== null ? fault : null;
 }
 
-/** The state file has no stamp of a leg that is open, but its server notices other writers. */
+/**
+ * The state file has no stamp of a leg that is open, but its server notices other writers.
+ * `servedData`: what its server had when the leg was last connected.
+ */
 function hasOtherData({ server, guard }: LegFacts, servedData: string | null): boolean {
   return servedData !== null && server !== null && guard === null && server.data !== servedData;
 }
 
-function faultOfVerdict(verdict: LegJudgement, isInUse: boolean): AbsentLeg['fault'] {
+function faultOfVerdict(verdict: AbsentJudgement, isInUse: boolean): AbsentLeg['fault'] {
   if (verdict.kind === 'diverged') return { code: 'diverged', text: verdict.reason };
   if (isInUse) return { code: 'locked', text: 'is in use' };
   if (isProved(verdict) || verdict.kind === 'blank' || verdict.evidence === 'absence') return null;
+  if (isServing(verdict.service)) return null;
   return { code: 'foreign', text: verdict.reason };
 }
 

@@ -216,7 +216,11 @@ export class ActiveMirror {
       snapshot: () => this.#worker.run({ command: 'snapshot' }),
       acceptFailure: (leg, staysHeld = false) =>
         this.#worker.run({ command: 'acceptFailure', leg, staysHeld }),
-      putBack: (fd, newFd) => this.#worker.run({ command: 'putBack', fd, newFd }),
+      putBack: (fd, newFd, lookalikes) =>
+        this.#worker.run({ command: 'putBack', fd, newFd, lookalikes }),
+      admitServer: (fd, admitted) => this.#worker.run({ command: 'admitServer', fd, admitted }),
+      awaitComparison: (isInDoubt) =>
+        this.#reload.check.awaitComparison(isInDoubt, this.#activeStore.isReadOnly),
       refuseExposed: (leg) => this.legWatch.refuseExposed(leg),
       reattachLog: () => this.#reattachLog(),
       drain: () => this.#reload.drain(),

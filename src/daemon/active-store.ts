@@ -13,8 +13,10 @@ import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
 import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import type { MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { LegJudgement } from '../engine/identity/judge-leg.ts';
+import type { Service } from '../engine/identity/may-serve.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import type { LegFacts } from '../legs/leg.ts';
+import type { Admitted } from '../legs/remote/leg-connections.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { OtherUse, StateFile } from '../schema/recorded-state.ts';
@@ -35,6 +37,11 @@ import type { Notice } from './events/event-text.ts';
 import type { KnownClients } from './known-clients.ts';
 import type { Resumed } from './worker/worker-client.ts';
 import type { EngineStart, TableLoad } from './worker/worker-messages.ts';
+
+export interface AbsentJudgement extends LegJudgement {
+  /** What the store does about the leg; absent if that is up to its server. */
+  readonly service?: Service;
+}
 
 export interface ActiveStore {
   readonly request: ActivationRequest;
@@ -83,7 +90,7 @@ export interface ActiveStore {
   /** Resolves within seconds, also if the store does not answer. */
   readStatus(): Promise<StoreStatus>;
   /** Judges what was found in the place of a leg that is not in use; null: it cannot be read. */
-  judgeLeg(leg: number, facts: LegFacts): Promise<LegJudgement | null>;
+  judgeLeg(leg: number, facts: LegFacts, snapshot: EngineSnapshot): Promise<AbsentJudgement | null>;
   /** Gives `request.settings` those that the store has for all machines. Resolves within seconds. */
   readSharedSettings?(): Promise<void>;
   /** The line in NAME.backups has changed, and the next machine must know it. */
@@ -139,7 +146,11 @@ export interface StoreHost {
    */
   acceptFailure(leg: LegIndex, staysHeld?: boolean): Promise<EngineSnapshot>;
   /** See the command `putBack`. The caller closes `newFd` afterwards. */
-  putBack(fd: number, newFd: number): Promise<unknown>;
+  putBack(fd: number, newFd: number, lookalikes: readonly number[]): Promise<unknown>;
+  /** See the command `admitServer`. */
+  admitServer(fd: number, admitted: Admitted | null): Promise<unknown>;
+  /** Durable when it resolves. The next table begins the comparison. */
+  awaitComparison(isInDoubt: (region: number) => boolean): Promise<void>;
   /** Looks at the legs now. Throws LEG_LOCKED if a loop device can write to this one. */
   refuseExposed(leg: LegIndex): Promise<void>;
   /** Writes the log again on its current device. False if that fails. */

@@ -94,9 +94,8 @@ export class LegWatch {
   }
 
   async #examineAbsent(): Promise<void> {
-    const hasRemoteLeg = this.#activeStore.table.devices.some(({ kind }) => kind === 'remote');
-    const legs = hasRemoteLeg ? (await this.#host.snapshot()).legs : [];
-    if (!this.#isClosed) this.#absent = await examineAbsentLegs(this.#activeStore, legs);
+    const absent = await examineAbsentLegs(this.#activeStore, () => this.#host.snapshot());
+    if (!this.#isClosed) this.#absent = absent;
   }
 
   /** The engine reports a server that does not answer. */

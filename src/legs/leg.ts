@@ -72,6 +72,8 @@ export interface HeldLeg {
   recognize(): Promise<FoundLeg>;
   /** See `LegRecord.identity`. */
   identity(): string | null;
+  /** What `LegRecord` keeps of the moment at which it was opened. */
+  arrival(): Pick<FoundLeg, 'connection' | 'absence'>;
   /** Changes with every write; null: that cannot be known. */
   contentMark(): string | null;
   /** Its size now: it may have grown since it was opened. */

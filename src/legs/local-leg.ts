@@ -19,7 +19,12 @@ import {
   readLabel,
   writeLabel,
 } from '../io/identity/label-storage.ts';
-import { legIdentity, legStamp, withStartIfEnclosed } from '../io/identity/leg-identity.ts';
+import {
+  legConnection,
+  legIdentity,
+  legStamp,
+  withStartIfEnclosed,
+} from '../io/identity/leg-identity.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import { acceptsWrites, deviceAnswers, peekDevice, staysSilent } from '../io/open/probe-device.ts';
 import { openReadOnly } from '../io/open/read-only-file.ts';
@@ -114,6 +119,10 @@ export class HeldLocalLeg implements HeldLeg {
     return legIdentity(this.#stat());
   }
 
+  arrival(): Pick<FoundLeg, 'connection'> {
+    return connectionOf(this.#stat());
+  }
+
   contentMark(): string {
     return `${this.identity()} ${legStamp(this.#stat())}`;
   }
@@ -167,7 +176,13 @@ export function recognizeDevice(range: LegRange): FoundLeg {
     stamp: label === null ? withStartIfEnclosed(stat, range, stamp) : stamp,
     isEmpty: isHole(range.fd, range),
     isShort: false,
+    ...connectionOf(stat),
   };
+}
+
+function connectionOf(stat: fs.BigIntStats): Pick<FoundLeg, 'connection'> {
+  const connection = legConnection(stat);
+  return connection === undefined ? {} : { connection };
 }
 
 /** Also reads the head of a disk, which a server does not report to its mirrors. */

@@ -26,6 +26,7 @@
  */
 import type { ByteRanges } from '../core/byte-ranges.ts';
 import { FORMATS } from '../core/format-versions.ts';
+import { nullable, object, text } from '../core/json-reader.ts';
 import type { ByteCount, LegIndex, RegionCount } from '../core/units.ts';
 import type { LegDamage } from './damage-record.ts';
 import { isSameLeg, type LegPlace } from './definition.ts';
@@ -70,7 +71,26 @@ export interface LegRecord extends LegPlace {
   readonly damage?: LegDamage | undefined;
   /** Something else could write to the leg while the mirror was using it. */
   readonly otherUse?: OtherUse | undefined;
+  /** How the leg was connected when it was last opened. Absent for a local file. */
+  readonly connection?: Connection | undefined;
+  /** The last absence that the server of the leg has reported, and that was dealt with; see `FoundLeg`. */
+  readonly absence?: string | undefined;
+  /**
+   * While this leg was away, the mirror went on with one that others may have written. So when it returns,
+   * it is compared with that leg, and not overwritten (engine/identity/may-serve.ts).
+   */
+  readonly isWitness?: boolean | undefined;
 }
+
+/** A disk keeps its cache for as long as this stays the same. */
+export interface Connection {
+  /** Linux's boot id, on the machine of the disk. */
+  readonly boot: string;
+  /** The `diskseq` of the disk. Null: it is a file, or Linux does not tell. */
+  readonly sequence: string | null;
+}
+
+export const connection = object<Connection>({ boot: text, sequence: nullable(text) });
 
 export interface OtherUse {
   /** For example `loop device /dev/loop3`. */

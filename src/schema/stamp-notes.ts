@@ -1,8 +1,11 @@
 /**
+ * Reads and extends the text of a stamp (io/identity/leg-identity.ts), which is `SCOPE#START COUNT NOTE…`.
+ *
  * The stamp of a disk counts its writes only while it stays connected to one running system. So that a
  * disk can be judged after it was elsewhere, notes follow the stamp that is recorded for it:
  *
  *   head=SUMS   the checksums of the first pieces of the leg, which a mount or an erasure changes
+ *   pages=SUMS  those of the single pages, in the pieces that had unflushed writes
  *   unwatched   it was out for long or on purpose, so others may have written anywhere
  *   unflushed   it was unplugged with writes in its cache
  *
@@ -14,59 +17,111 @@ export type StampFlag = 'unwatched' | 'unflushed';
 /** The head of a leg is this many pieces. That covers a file system at 0, or in a partition at 1 MiB. */
 export const HEAD_PIECES = 18;
 export const HEAD_PIECE_BYTES = 64 * 1024;
+export const HEAD_PAGE_BYTES = 4096;
 
-/** For each piece its checksum; null: it is unknown. */
-export type HeadSums = readonly (number | null)[];
+/** The checksums of what a disk has now; null: unknown. */
+export interface HeadSums {
+  readonly pieces: readonly (number | null)[];
+  readonly pages: readonly (number | null)[];
+}
 
-/** A piece with writes that were not flushed has several checksums, one for each version. */
-export type RecordedHead = readonly (number | readonly number[] | null)[];
+/** The checksums that a part may have: several after writes that were not flushed, and none if it is unknown. */
+type Versions = readonly number[];
 
+export interface RecordedHead {
+  readonly pieces: readonly Versions[];
+  readonly pages: readonly Versions[];
+}
+
+export const UNKNOWN_HEAD: RecordedHead = { pieces: [], pages: [] };
+
+export interface Stamp {
+  /** Counts of different scopes cannot be compared. Null: the writes were not counted. */
+  readonly scope: string | null;
+  /**
+   * Describes the first bytes of the leg; empty if they are unreadable. Null unless the leg is a disk
+   * without a label that may be in an enclosure.
+   */
+  readonly start: string | null;
+  readonly count: string;
+  readonly head: RecordedHead;
+  readonly flags: readonly string[];
+}
+
+const NO_SCOPE = '-';
 /** Carries the notes of a disk whose writes were not counted. */
-const NO_COUNT = '- 0:0';
+const NO_COUNT = `${NO_SCOPE} 0:0`;
 const HEAD = 'head=';
+const PAGES = 'pages=';
 
-export const withoutNotes = (stamp: string): string => stamp.split(' ', 2).join(' ');
+export function parseStamp(text: string | null | undefined): Stamp {
+  const [first = '', count = '', ...notes] = (text ?? NO_COUNT).split(' ');
+  const [scope = '', start = null] = first.split('#');
+  return {
+    scope: scope === NO_SCOPE ? null : scope,
+    start,
+    count,
+    head: { pieces: parseSums(notes, HEAD), pages: parseSums(notes, PAGES) },
+    flags: notes.filter((note) => !note.includes('=')),
+  };
+}
 
-const notesOf = (stamp: string | null): string[] => stamp?.split(' ').slice(2) ?? [];
+function parseSums(notes: readonly string[], name: string): Versions[] {
+  const note = notes.find((one) => one.startsWith(name));
+  const parts = note?.slice(name.length).split(',') ?? [];
+  return parts.map((part) =>
+    part === '' ? [] : part.split('|').map((sum) => Number.parseInt(sum, 16)),
+  );
+}
 
 export const hasFlag = (stamp: string | null, flag: StampFlag): boolean =>
-  notesOf(stamp).includes(flag);
+  parseStamp(stamp).flags.includes(flag);
 
 export function withFlag(stamp: string | null, flag: StampFlag): string {
   return stamp !== null && hasFlag(stamp, flag) ? stamp : `${stamp ?? NO_COUNT} ${flag}`;
 }
 
-export function withHead(stamp: string | null, head: RecordedHead): string {
-  const textOf = (sum: number): string => (sum >>> 0).toString(16);
-  const pieces = head.map((sums) => [sums ?? []].flat().map(textOf).join('|'));
-  return `${stamp ?? NO_COUNT} ${HEAD}${pieces.join()}`;
+export function withHead(stamp: string | null, { pieces, pages }: RecordedHead): string {
+  const hasPages = pages.some((versions) => versions.length > 0);
+  const ofPages = hasPages ? ` ${PAGES}${formatSums(pages)}` : '';
+  return `${stamp ?? NO_COUNT} ${HEAD}${formatSums(pieces)}${ofPages}`;
 }
 
-/** For each piece that both know. `torn`: it had unflushed writes, and is none of its versions. */
-function comparePieces(
-  stamp: string | null,
-  found: HeadSums | undefined,
-): ('same' | 'other' | 'torn')[] {
-  const note = notesOf(stamp).find((one) => one.startsWith(HEAD));
-  const recorded = note?.slice(HEAD.length).split(',') ?? [];
-  return recorded.flatMap((text, piece) => {
-    const sum = found?.[piece] ?? null;
-    if (text === '' || sum === null) return [];
-    const versions = text.split('|').map((one) => Number.parseInt(one, 16));
-    if (versions.includes(sum >>> 0)) return 'same';
-    return versions.length > 1 ? 'torn' : 'other';
-  });
+function formatSums(parts: readonly Versions[]): string {
+  const textOf = (sum: number): string => (sum >>> 0).toString(16);
+  return parts.map((versions) => versions.map(textOf).join('|')).join();
+}
+
+/** The record of a disk that was flushed before it was read. */
+export function flushedHead({ pieces }: HeadSums): RecordedHead {
+  return { pieces: pieces.map((sum) => (sum === null ? [] : [sum])), pages: [] };
+}
+
+/** `torn`: it had unflushed writes, and is none of its versions. */
+type PartMatch = 'same' | 'other' | 'torn';
+
+/** For each piece and page that both know. */
+function compareParts(stamp: string | null, found: HeadSums | undefined): PartMatch[] {
+  const { head } = parseStamp(stamp);
+  return (['pieces', 'pages'] as const).flatMap((kind) =>
+    head[kind].flatMap((versions, part) => {
+      const sum = found?.[kind][part] ?? null;
+      if (versions.length === 0 || sum === null) return [];
+      if (versions.includes(sum >>> 0)) return 'same';
+      return versions.length > 1 ? 'torn' : 'other';
+    }),
+  );
 }
 
 export function compareHeads(
   stamp: string | null,
   found: HeadSums | undefined,
 ): 'same' | 'other' | 'unknown' {
-  const pieces = comparePieces(stamp, found);
-  if (pieces.includes('other')) return 'other';
-  return pieces.includes('same') ? 'same' : 'unknown';
+  const parts = compareParts(stamp, found);
+  if (parts.includes('other')) return 'other';
+  return parts.includes('same') ? 'same' : 'unknown';
 }
 
-/** True if the disk has either lost only some of its last writes, or was written by others. */
+/** True if the disk has either lost only a part of one of its last writes, or was written by others. */
 export const isHeadInDoubt = (stamp: string | null, found: HeadSums | undefined): boolean =>
-  comparePieces(stamp, found).includes('torn');
+  compareParts(stamp, found).includes('torn');

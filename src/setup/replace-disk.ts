@@ -17,6 +17,7 @@ import { command, step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { type ByteCount, byteCount, legIndex } from '../core/units.ts';
+import { isSameIdentity } from '../engine/identity/judge-leg.ts';
 import { statOf } from '../io/identity/device-identity.ts';
 import { labelReserve } from '../io/identity/label-storage.ts';
 import { legIdentity } from '../io/identity/leg-identity.ts';
@@ -126,7 +127,9 @@ async function findServedDisk({ by, disk }: Places, port: number): Promise<Serve
   const { found, finding } = answer.report;
   // A disk that was pulled and inserted again has its identity, but is another device.
   const isSame =
-    stat !== null && found.identity === legIdentity(stat) && finding.leadsTo === 'same';
+    stat !== null &&
+    isSameIdentity(found.identity, legIdentity(stat)) &&
+    finding.leadsTo === 'same';
   return isSame ? 'this' : 'earlier';
 }
 

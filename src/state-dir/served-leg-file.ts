@@ -24,7 +24,7 @@ import {
   withDefault,
 } from '../core/json-reader.ts';
 import { isNoSpace } from '../io/syscalls/io-error.ts';
-import type { OtherUse } from '../schema/recorded-state.ts';
+import { connection, type OtherUse } from '../schema/recorded-state.ts';
 import { record } from './json-file.ts';
 import { filePath, makeDirectory, type StatePaths } from './paths.ts';
 import { overwriteJson } from './write-file.ts';
@@ -50,6 +50,10 @@ const reader = object(
     bootId: text,
     /** See io/identity/leg-identity.ts. */
     identity: nullable(text),
+    /** Of a disk that can be unplugged. */
+    connection: optional(connection),
+    /** See `FoundLeg.absence`. */
+    absence: optional(text),
     sizeBytes: count,
     /** The end of the disk is not served, so that there is a place for the label. */
     reservesLabel: flag,
@@ -65,8 +69,9 @@ const reader = object(
   'refuse',
 );
 type Stored = ValueOf<typeof reader>;
-export type ServedLeg = Omit<Stored, 'seen' | 'labelMove' | 'otherUse'> &
-  Partial<Pick<Stored, 'seen' | 'labelMove'>> & {
+type OptionalKey = 'seen' | 'labelMove' | 'connection' | 'absence';
+export type ServedLeg = Omit<Stored, OptionalKey | 'otherUse'> &
+  Partial<Pick<Stored, OptionalKey>> & {
     readonly otherUse?: (OtherUse & { readonly label?: string | undefined }) | undefined;
   };
 

@@ -37,7 +37,7 @@ import { legDamage, storedDamage } from '../schema/damage-record.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../schema/definition.ts';
 import { generationReader } from '../schema/leg-label.ts';
 import type { LegRecord, StateFile } from '../schema/recorded-state.ts';
-import { NEVER_IN_SYNC, STATE_FILE_SCHEMA } from '../schema/recorded-state.ts';
+import { connection, NEVER_IN_SYNC, STATE_FILE_SCHEMA } from '../schema/recorded-state.ts';
 import { bytes, leg, legPlace, UUID_PATTERN } from './definition-reader.ts';
 import { readEarlierDamage } from './earlier-damage.ts';
 import type { FileError } from './file-errors.ts';
@@ -65,6 +65,9 @@ const stateFileReader = object<StateFile & { readonly mtimeSeconds?: number | un
           unfilled: optional(flag),
           damage: optional(legDamage),
           otherUse: optional(object({ by: text, isSure: flag })),
+          connection: optional(connection),
+          absence: optional(text),
+          isWitness: optional(flag),
         },
         'refuse',
       ),

@@ -94,6 +94,12 @@ function hasDamage({ damage, trouble }: Observation): boolean | null {
   return trouble.incidents.some(isOutdatedSum) ? null : false;
 }
 
+function isUncompared(seen: Observation): boolean {
+  if (countUncompared(seen.check) > 0) return true;
+  if (seen.source === 'daemon' || !seen.plan.ok || seen.silentDaemon !== null) return false;
+  return seen.plan.value.inDoubt !== undefined && seen.definition.legs.length > 1;
+}
+
 function differsInFreeSpace(seen: Observation): boolean {
   if (seen.source === 'daemon') return seen.engine.differsInFreeSpace === true;
   if (!seen.plan.ok || seen.silentDaemon !== null) return false;
@@ -164,7 +170,7 @@ const FINDERS: Readonly<Record<ProblemId, Finder>> = {
     if (!plan.ok || inSyncRegions === null) return null;
     return plan.value.copyRegions > 0 && !differsOnlyInFreeSpace(seen);
   }),
-  'legs-uncompared': anywhere(({ check }) => countUncompared(check) > 0, 'check'),
+  'legs-uncompared': anywhere(isUncompared, 'check'),
   'writes-unconfirmed': inDaemon(({ store }) => store.unconfirmed.regions > 0),
   'backups-failed': inDaemon(
     ({ store, engine }) => (store.changesError ?? engine.backupProblem) != null,

@@ -81,6 +81,8 @@ interface LegFacts {
   /** A disk that is plugged in again is only taken back by a mirror that can record it. */
   readonly isReadOnly?: boolean;
   readonly isPrimary: boolean;
+  /** No complete leg is at hand, so no leg can be overwritten or replaced. */
+  readonly lacksSource?: boolean;
   readonly primary: number;
   readonly hasSharedLog: boolean;
   readonly absent: AbsentLeg | null;
@@ -89,8 +91,8 @@ interface LegFacts {
 
 export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
   const { missing, leg } = facts;
-  const diverged = divergedProblem(place, facts);
-  if (diverged !== null) return diverged;
+  const disputed = divergedProblem(place, facts) ?? undecidedProblem(place, facts);
+  if (disputed !== null) return disputed;
   if (missing?.code === 'LEG_OFFLINE') {
     const action = actionForOfflineLeg(place, leg.failure);
     return { ...OFFLINE, kind: 'offline', cause: faultOf(missing).text, action };
@@ -123,7 +125,8 @@ function openLegProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
 function divergedProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
   const { missing, absent, loop, leg } = facts;
   // A loop device on the server has its own advice.
-  const isDisconnected = leg.isOffline && leg.connection?.connected === false && loop === null;
+  const isGivenUp = leg.isOffline || facts.lacksSource === true;
+  const isDisconnected = isGivenUp && leg.connection?.connected === false && loop === null;
   const isUnplugged = Boolean(leg.disk?.departure);
   const isAbsent =
     missing === null ? isDisconnected || isUnplugged : missing.code !== 'LEG_OFFLINE';
@@ -140,14 +143,42 @@ function divergedProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
   };
 }
 
+/** For a disk that is back, and may have the only right data, or old data. */
+function undecidedProblem(
+  { mirror }: LegPlace,
+  { absent, lacksSource }: LegFacts,
+): LegProblem | null {
+  if (!lacksSource || absent?.isUndecided !== true) return null;
+  return {
+    kind: 'foreign',
+    state: 'missing',
+    letter: 'D',
+    headline: 'LEG may be another disk',
+    cause: `is there, but is not used: it ${absent.fault?.text}`,
+    action: actionToNameSource(mirror),
+  };
+}
+
+const restartWith = (mirror: string, options: CommandWords): CommandWords[] => [
+  command`mirrorctl deactivate ${mirror}`,
+  command`mirrorctl activate ${mirror} ${options} --detach`,
+];
+
+/** For an active mirror that has no leg from which it could repair the others. */
+const actionToNameSource = (mirror: string): Advice => [
+  step('connect any other disk that is away'),
+  step(
+    'otherwise stop its clients, and to look at each leg: ',
+    ...restartWith(mirror, command`--read-only --source LEG`),
+  ),
+  step('to go on with the right one: ', ...restartWith(mirror, command`--source LEG`)),
+];
+
 function actionForTwoVersions(
-  { mirror, index }: LegPlace,
-  { primary, isPrimary, hasSharedLog, leg }: LegFacts,
+  { mirror, index, isIrreplaceable }: LegPlace,
+  { primary, isPrimary, lacksSource, hasSharedLog, leg }: LegFacts,
 ): Advice {
-  const restart = (options: CommandWords): CommandWords[] => [
-    command`mirrorctl deactivate ${mirror}`,
-    command`mirrorctl activate ${mirror} ${options} --detach`,
-  ];
+  const restart = (options: CommandWords): CommandWords[] => restartWith(mirror, options);
   const look = 'the mirror serves its own version; to look at that of the leg';
   const clear = step(
     'to keep the version of the mirror: ',
@@ -162,17 +193,9 @@ function actionForTwoVersions(
       step('to keep that of the leg, stop the mirror on all other machines, then: ', ...fromLeg),
     ];
   }
-  const lookAtLeg = restart(command`--read-only --source ${index}`);
   // No other leg has the version of the mirror.
-  if (leg.disk?.isAwaited) {
-    return [
-      step(
-        'requests wait, and will fail; stop its clients, and to look at the leg: ',
-        ...lookAtLeg,
-      ),
-      step('to keep what it has: ', ...fromLeg),
-    ];
-  }
+  if (leg.disk?.isAwaited || lacksSource || isIrreplaceable) return actionToNameSource(mirror);
+  const lookAtLeg = restart(command`--read-only --source ${index}`);
   const own = isPrimary ? command`LEG` : primary;
   return [
     step(`${look}: `, ...lookAtLeg),
@@ -242,9 +265,10 @@ const CONNECT_DISK = step('connect its disk again, and it returns by itself');
 export const actionForAwayDisk = (place: LegPlace): Advice => [CONNECT_DISK, ...orReplace(place)];
 
 /** For a local disk that was unplugged, and that the mirror has given up for now. */
-function awayProblem(place: LegPlace, { absent, isReadOnly }: LegFacts): LegProblem {
+function awayProblem(place: LegPlace, facts: LegFacts): LegProblem {
   const { mirror, index } = place;
-  if (absent?.fault?.code === 'foreign') return missingProblem(place, absent.fault);
+  const { absent, isReadOnly, isPrimary, lacksSource } = facts;
+  if (absent?.fault?.code === 'foreign' && !lacksSource) return missingProblem(place, absent.fault);
   const away = { kind: 'gone', state: 'missing', letter: 'D', headline: AWAY } as const;
   const restart = step(
     'connect its disk again, then: ',
@@ -252,6 +276,18 @@ function awayProblem(place: LegPlace, { absent, isReadOnly }: LegFacts): LegProb
     command`mirrorctl activate ${mirror} --read-only --detach`,
   );
   if (isReadOnly) return { ...away, cause: DISK_IS_AWAY, action: [restart] };
+  if (lacksSource) {
+    const waits = !isPrimary && absent !== null && absent.fault?.code !== 'gone';
+    if (!waits) return { ...away, cause: DISK_IS_AWAY, action: [CONNECT_DISK] };
+    const cause = 'was away, and waits for a leg that has all data';
+    return {
+      ...away,
+      kind: 'returned',
+      headline: 'LEG is back, but not in use',
+      cause,
+      action: [],
+    };
+  }
   if (absent === null || absent.fault !== null)
     return { ...away, cause: DISK_IS_AWAY, action: actionForAwayDisk(place) };
   return {

@@ -64,6 +64,8 @@ export interface EngineSnapshot extends LegSyncState {
     readonly connection: LegConnection | null;
     /** What the server of a remote leg called its data when it was last connected. */
     readonly servedData?: string | null;
+    /** See `LegConnections.unadmitted`. */
+    readonly unadmitted?: { readonly absence?: string | undefined } | null;
     /** See `barLeg`; null: nothing but the mirror has written to it. */
     readonly writtenBy: string | null;
     /** Null unless the leg is a disk that can be unplugged. */
@@ -148,6 +150,8 @@ export interface AbsentLeg {
   readonly fault: LegFault | null;
   /** By another program or machine. */
   readonly isInUse: boolean;
+  /** It may be the leg, but only the owner can say so. */
+  readonly isUndecided?: boolean;
 }
 
 /** What the store adds to the status that the engine knows. */

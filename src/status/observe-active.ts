@@ -103,6 +103,13 @@ function findLegProblems(
   { definition, missing, targets, loops, shortened, absent, readOnly }: DaemonFacts,
   snapshot: EngineSnapshot,
 ): readonly (LegProblem | null)[] {
+  const complete = snapshot.current ?? snapshot.inSync;
+  const isAtHand = (leg: number): boolean => {
+    const { connection, disk } = snapshot.legs[leg] ?? {};
+    const hasLeft = Boolean(disk?.departure) || targets[leg]?.isRemoved === true;
+    return !missing.has(leg) && connection?.connected !== false && !hasLeft;
+  };
+  const lacksSource = !complete.some(isAtHand);
   return definition.legs.map((_, index) => {
     const leg = snapshot.legs[index];
     if (leg === undefined) return null;
@@ -118,6 +125,7 @@ function findLegProblems(
       isShortened,
       isReadOnly: readOnly,
       isPrimary,
+      lacksSource,
       leg,
       absent: absent[index] ?? null,
       primary: snapshot.primary,

@@ -88,7 +88,8 @@ export function stalledAttention(seen: ActiveObservation): ProblemText | null {
     const state = engine.legs[leg];
     const stalled = state ? stalledProblem(placeOf(definition, leg, engine), state) : STALLED;
     // A disk that has returned with other data is there, although requests still wait.
-    const found = state?.disk?.isAwaited ? legProblems[leg] : null;
+    const isAway = state?.disk?.isAwaited || state?.connection?.outage === 'foreign';
+    const found = isAway ? legProblems[leg] : null;
     const { cause, action, headline } = found ?? stalled;
     return { status: `leg ${legs[leg]?.path} ${cause}`, action, headline, leg };
   });
@@ -391,11 +392,14 @@ function formatFindings({ check }: Observation): string {
   return ranges.length === 0 ? '' : `; they differ within ${formatByteRanges(ranges)}`;
 }
 
-export function uncomparedAttention({ definition, check, source }: Observation): Attention | null {
+export function uncomparedAttention(seen: Observation): Attention {
+  const { definition, check, source } = seen;
   const { name } = definition;
   const regions = countUncompared(check);
-  if (regions === 0) return null;
-  const status = `the legs are not compared yet in ${formatAmount(regions, definition)}`;
+  const status =
+    regions === 0
+      ? 'another computer may have written to a disk while it was away, so the next activation compares the legs'
+      : `the legs are not compared yet in ${formatAmount(regions, definition)}`;
   if (source === 'daemon' && check?.state === 'running') return { status, action: [] };
   const next =
     source === 'store'

@@ -1,24 +1,45 @@
 import { expect, test } from 'vitest';
 import { compareStamps } from '../../src/engine/identity/judge-leg.ts';
-import { compareHeads, hasFlag, withFlag, withHead } from '../../src/schema/stamp-notes.ts';
+import {
+  compareHeads,
+  flushedHead,
+  hasFlag,
+  isHeadInDoubt,
+  withFlag,
+  withHead,
+} from '../../src/schema/stamp-notes.ts';
+
+const head = (...pieces: (number | null)[]) => ({ pieces, pages: [] });
+
+test('a page that had unflushed writes may have any of its versions, and another one is a doubt', () => {
+  const stamp = withHead(null, { pieces: [[]], pages: [[1, 2], [3]] });
+  const judge = (...pages: number[]) => {
+    const found = { pieces: [0], pages };
+    return [compareHeads(stamp, found), isHeadInDoubt(stamp, found)];
+  };
+  expect(judge(1, 3)).toEqual(['same', false]);
+  expect(judge(2, 3)).toEqual(['same', false]);
+  expect(judge(9, 3)).toEqual(['same', true]);
+  expect(judge(1, 9)).toEqual(['other', false]);
+});
 
 test('only the pieces of a head that both sides know are compared', () => {
-  const stamp = withHead(null, [-1, null, 0]);
-  expect(compareHeads(stamp, [2 ** 32 - 1, 9, 0])).toBe('same');
-  expect(compareHeads(stamp, [-1, 9, 1])).toBe('other');
-  expect(compareHeads(stamp, [null, 9])).toBe('unknown');
+  const stamp = withHead(null, flushedHead(head(-1, null, 0)));
+  expect(compareHeads(stamp, head(2 ** 32 - 1, 9, 0))).toBe('same');
+  expect(compareHeads(stamp, head(-1, 9, 1))).toBe('other');
+  expect(compareHeads(stamp, head(null, 9))).toBe('unknown');
   expect(compareHeads(stamp, undefined)).toBe('unknown');
-  expect(compareHeads(withHead(null, []), [1])).toBe('unknown');
-  expect(compareHeads(null, [1])).toBe('unknown');
+  expect(compareHeads(withHead(null, flushedHead(head())), head(1))).toBe('unknown');
+  expect(compareHeads(null, head(1))).toBe('unknown');
 });
 
 test('notes leave the count of writes and each other as they are', () => {
   const counted = 'boot:7 12:0';
-  const stamp = withFlag(withHead(counted, [5]), 'unwatched');
+  const stamp = withFlag(withHead(counted, flushedHead(head(5))), 'unwatched');
   expect(withFlag(stamp, 'unwatched')).toBe(stamp);
   expect([hasFlag(stamp, 'unwatched'), hasFlag(stamp, 'unflushed')]).toEqual([true, false]);
-  expect(compareHeads(stamp, [5])).toBe('same');
+  expect(compareHeads(stamp, head(5))).toBe('same');
   expect(compareStamps(stamp, counted)).toBe('same');
   expect(compareStamps(stamp, 'boot:7 20:0')).toBe('other');
-  expect(compareStamps(withHead(null, [5]), counted)).toBe('unknown');
+  expect(compareStamps(withHead(null, flushedHead(head(5))), counted)).toBe('unknown');
 });

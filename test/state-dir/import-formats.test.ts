@@ -10,6 +10,7 @@ import { restoreProtections } from '../../src/schema/settings/protections.ts';
 import { compareHeads, HEAD_PIECE_BYTES } from '../../src/schema/stamp-notes.ts';
 import { readCheckFile } from '../../src/state-dir/check-file.ts';
 import { TROUBLE } from '../../src/state-dir/health-file.ts';
+import { readServedLeg } from '../../src/state-dir/served-leg-file.ts';
 import { readStateFile } from '../../src/state-dir/state-file.ts';
 import { labelLeg } from '../../src/store/files/label-leg.ts';
 
@@ -57,9 +58,22 @@ test('a state file of version 9 has the checksums of the start of a disk that is
   const away = path.join(stateDir, '../away-disk');
   const definition = JSON.parse(fs.readFileSync(path.join(away, 'm0.json'), 'utf8'));
   const [{ stamp }] = readStateFile({ stateDir: away }, definition).value.legs;
-  const filledWith = (byte) => [sumOf(new Uint8Array(HEAD_PIECE_BYTES).fill(byte))];
+  const filledWith = (byte) => ({
+    pieces: [sumOf(new Uint8Array(HEAD_PIECE_BYTES).fill(byte))],
+    pages: [],
+  });
   expect(compareHeads(stamp, filledWith(1))).toBe('same');
   expect(compareHeads(stamp, filledWith(0))).toBe('other');
+});
+
+test('a state file of version 10 has a witness, and the absence that a server has reported', () => {
+  const stateDir = path.join(held, '../witness');
+  const definition = JSON.parse(fs.readFileSync(path.join(stateDir, 'm.json'), 'utf8'));
+  const [serving, witness] = readStateFile({ stateDir }, definition).value.legs;
+  const served = readServedLeg({ stateDir: path.join(stateDir, 'legs') }, 'sda');
+  expect(witness).toMatchObject({ isWitness: true, connection: { boot: '1', sequence: '55' } });
+  expect(serving.absence).toBe('6f2b1d6a-b07c-4268-86b8-780761d7b8ed');
+  expect(served).toMatchObject({ absence: serving.absence, connection: { sequence: '140' } });
 });
 
 test('changes/2 keeps its checkpoint only for the same readers', () => {

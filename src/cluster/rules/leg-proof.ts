@@ -22,6 +22,7 @@ import {
 } from '../../engine/identity/judge-leg.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { ancestorsAfter, type Lineage, NO_LINEAGE } from '../../schema/lineage.ts';
+import { identityIn, shareIdentity } from '../../schema/medium.ts';
 import { isPartial } from '../../schema/partial-leg.ts';
 import type { StoredTable } from './log-view.ts';
 import { mirrorOf } from './owner-name.ts';
@@ -33,7 +34,9 @@ export interface StoredLabel extends Lineage {
   readonly mirror: string;
   /** The generation that the label has at least; null: the leg has no label. */
   readonly written: number | null;
+  /** See `shareIdentity`. */
   readonly identity: string | null;
+  readonly fullIdentity?: string | undefined;
   /** Null unless the server has ended in order. */
   readonly stamp: string | null;
 }
@@ -68,7 +71,7 @@ export function judgeSharedLeg(
   const record = recordIn(snapshot, table, leg);
   const known = { uuid: leg, missesSince: null, generation: null, identity: null, stamp: null };
   if (record !== null) {
-    const { written: generation, identity } = record;
+    const [generation, identity] = [record.written, identityIn(record)];
     const stamp = isStampValid(snapshot, leg, record, found) ? record.stamp : null;
     return judgeLeg({ ...record, uuid }, { ...known, generation, identity, stamp }, found);
   }
@@ -116,7 +119,7 @@ function isStampValid(
   if (revisionOf(`seen/${leg}`) > revisionOf(labelKey(leg).key)) return false;
   // A resize extends a file, which changes its stamp. The server notices other changes itself.
   const isExtended = sizeIn(found.stamp) > sizeIn(record.stamp);
-  return !isExtended || compareMedia(record.identity, found.identity) === 'other';
+  return !isExtended || compareMedia(identityIn(record), found.identity) === 'other';
 }
 
 const sizeIn = (stamp: string | null): number => Number(/^file (\d+):/.exec(stamp ?? '')?.[1]);
@@ -191,7 +194,7 @@ export class LegGenerations {
       generation: Math.max(snapshot.revision, parent.generation + 1),
       ancestors: ancestorsAfter([parent], [this.#written]).slice(0, ANCESTORS_MAX),
       written: this.#written,
-      identity: found.identity,
+      ...shareIdentity(found.identity),
       stamp: null,
     };
   }
@@ -241,7 +244,8 @@ export class LegGenerations {
     this.#isWriting = true;
     this.#beganAt = now;
     this.#isUsed = false;
-    return sharedLabel(this.#table, this.#leg, this.#record, this.#record.identity, this.#isMarked);
+    const identity = identityIn(this.#record);
+    return sharedLabel(this.#table, this.#leg, this.#record, identity, this.#isMarked);
   }
 
   labelEnded(isWritten: boolean): void {

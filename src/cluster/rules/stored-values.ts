@@ -53,6 +53,7 @@ const label = object({
   ancestors: listOf(generationReader),
   written: nullable(count),
   identity: nullable(text),
+  fullIdentity: optional(text),
   stamp: nullable(text),
 });
 

@@ -20,7 +20,7 @@ import { type CheckReport, isComplete } from '../../schema/check-report.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { CheckFile } from '../../state-dir/check-file.ts';
 import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state-dir/check-file.ts';
-import { whenThawed } from '../../state-dir/frozen-directory.ts';
+import { thawed, whenThawed } from '../../state-dir/frozen-directory.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import type { EngineSnapshot } from '../../status/observation.ts';
 import type { CheckRequest } from '../control/protocol/messages.ts';
@@ -65,6 +65,8 @@ export class ActiveCheck {
   #stateAfterStop: CheckReport['state'] = 'running';
   #isRunning = false;
   #wasRefused = false;
+  /** Regions were put in doubt while the check was running. */
+  #isOvertaken = false;
   #eventCounts = { mismatch: 0, unreadable: 0 };
   #stopWaiters: (() => void)[] = [];
   #timer: NodeJS.Timeout | null = null;
@@ -126,7 +128,21 @@ export class ActiveCheck {
 
   /** Stops a running check, which `resumeInterrupted` continues. */
   async interrupt(): Promise<void> {
-    if (this.#isRunning) await this.#stop('running');
+    if (this.#isRunning) await this.#stop(this.#isOvertaken ? 'stopped' : 'running');
+  }
+
+  /** See `StoreHost`. A check that has begun before would pass over some of these regions, so it ends. */
+  async awaitComparison(
+    isInDoubt: (region: number) => boolean,
+    isReadOnly: boolean,
+  ): Promise<void> {
+    refuseLaterReport(this.#file);
+    if (!this.#recorder.awaitComparison(isInDoubt)) return;
+    if (this.#isRunning) this.#isOvertaken = true;
+    else if (this.report?.state === 'running') this.#recorder.update({ state: 'stopped' });
+    if (isReadOnly) return;
+    await thawed();
+    writeCheckReport(this.#host.paths, this.#host.definition.name, this.report as CheckReport);
   }
 
   /** The engine has ended without stopping the check. The next one continues from the report. */

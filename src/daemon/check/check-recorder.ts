@@ -161,6 +161,25 @@ export class CheckRecorder {
     });
   }
 
+  /** The legs may differ in these regions. False: there is none. The engine may be running. */
+  awaitComparison(isInDoubt: (region: number) => boolean): boolean {
+    const end = this.#differing.length;
+    let hasDoubt = false;
+    for (let region = 0; region < end; region += 1) {
+      if (!isInDoubt(region)) continue;
+      Atomics.compareExchange(this.#differing, region, 0, UNCOMPARED);
+      hasDoubt = true;
+    }
+    if (!hasDoubt) return false;
+    if (this.#report === null) {
+      this.begin({ first: 0, end, repairFrom: null, throttle: null, anew: true });
+      this.update({ state: 'paused' });
+    }
+    // A leg may have been copied from the one in doubt, so a majority would prove nothing.
+    this.update({ imported: { uncompared: [], voters: [] } });
+    return true;
+  }
+
   add(finding: CheckFinding): void {
     const { region } = finding;
     if (this.#findings.size < FINDINGS_MAX || this.#findings.has(region)) {

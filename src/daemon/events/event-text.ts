@@ -355,6 +355,12 @@ export function renamedNotice(from: string, path: string): Notice {
   return notice('changed', 'plain', text, { change: 'renameDisk', path, from });
 }
 
+/** The leg serves although others may have written to it, or to the leg that the mirror went on with. */
+export function comparedNotice(path: string): Notice {
+  const text = `leg ${path}: is back, but another computer may have written to a disk meanwhile, so the legs are compared`;
+  return notice('changed', 'warning', text, { change: 'compareLegs', path });
+}
+
 export function replacedNotice(path: string): Notice {
   const text = `leg ${path}: replaced and detached`;
   return notice('changed', 'good', text, { change: 'legReplaced', path });

@@ -85,6 +85,7 @@ function describeLeg(
     failure: failures.last(leg),
     connection: remoteLegs.statusOf(leg),
     servedData: remoteLegs.dataOf(leg),
+    unadmitted: remoteLegs.unadmittedOf(leg),
     writtenBy: writers[leg] ?? null,
     disk: disk && { departure: disk.departure, isAwaited: availability.awaitsDisk(leg) },
   };

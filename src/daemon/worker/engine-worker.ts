@@ -271,7 +271,7 @@ class EngineWorker {
   #mustWait({ command }: EngineCommand): boolean {
     if (this.#lifecycle.phase === 'serving' || command === 'snapshot') return false;
     // The wait for a leg may be what keeps the mirror from serving.
-    if (command === 'waitForLastLeg' || command === 'putBack') return false;
+    if (['waitForLastLeg', 'putBack', 'admitServer'].includes(command)) return false;
     return !(this.#table.keeper.abandonsEngines && command.endsWith('Check'));
   }
 
@@ -320,10 +320,9 @@ class EngineWorker {
         this.#views.scratch = command.directory;
         break;
       case 'putBack':
-        this.#legs.putBack(command.fd, command.newFd);
-        break;
+      case 'admitServer':
       case 'barLeg':
-        this.#legs.bar(command.fd, command.offsetBytes, command.writer);
+        this.#runOnDevice(command);
         break;
       case 'throttleRecovery':
         this.#policy = { ...this.#policy, throttle: command.throttle };
@@ -344,6 +343,13 @@ class EngineWorker {
         runner.feed({ kind: command.command });
     }
     this.#clock.schedule(0);
+  }
+
+  #runOnDevice(command: Extract<EngineCommand, { fd: number }>): void {
+    const { fd } = command;
+    if (command.command === 'putBack') this.#legs.putBack(fd, command.newFd, command.lookalikes);
+    else if (command.command === 'admitServer') this.#legs.remoteLegs.admit(fd, command.admitted);
+    else this.#legs.bar(fd, command.offsetBytes, command.writer);
   }
 
   async #serveViews(isOn: boolean): Promise<void> {

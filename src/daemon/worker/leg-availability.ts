@@ -15,6 +15,7 @@ import type { Lifecycle } from '../../engine/lifecycle.ts';
 import { END_OF_DEVICE } from '../../io/backend.ts';
 import { fileSystemBelow } from '../../io/identity/device-identity.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
+import type { RemovableDisk } from '../../io/removable/removable-disk.ts';
 import { ioError } from '../../io/syscalls/io-error.ts';
 import { type LegOrLog, TimedBackend } from '../../io/timed-backend.ts';
 import type { DataPath, IoOptions } from '../../legs/data-path.ts';
@@ -133,9 +134,10 @@ export class LegAvailability {
   }
 
   /** Continues on `newFd`, if requests still wait for the disk that was open as `fd`. */
-  putBack(fd: number, newFd: number): void {
+  putBack(fd: number, newFd: number, lookalikes: readonly number[]): void {
     const disk = this.disks.withDescriptor(fd);
-    disk?.putBack(newFd, (lacks) => {
+    if (disk === undefined) return;
+    const resume = (lacks: RemovableDisk['lacks']): void => {
       if (lacks === 'nothing' || !this.#hasEngine) return;
       const { engine, runner } = this.#host.table();
       // A disk that is away and has lost writes, too, must not take over from this one.
@@ -144,7 +146,9 @@ export class LegAvailability {
         if (other?.state === 'away' && other.lacks !== 'nothing') this.#giveUpDisk(leg);
       }
       runner.handleLostCache(disk.place.leg, lacks === 'writes');
-    });
+    };
+    const others = lookalikes.flatMap((other) => this.disks.withDescriptor(other) ?? []);
+    disk.putBack(newFd, resume, others);
   }
 
   /** In this order legs are given up, so that the primary is not replaced by one that is given up, too. */

@@ -41,6 +41,7 @@ import type { BytesRequest, CheckRequest } from '../../engine/input.ts';
 import type { RegionDetails } from '../../engine/region/region-details.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
+import type { Admitted } from '../../legs/remote/leg-connections.ts';
 import type { ListenAddress } from '../../nbd/server/nbd-listener.ts';
 import type { BackupLine } from '../../schema/backup-line.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
@@ -151,8 +152,18 @@ export type EngineCommand =
       readonly offsetBytes: number;
       readonly writer: string;
     }
-  /** The disk that requests wait for, and that was open as `fd`, is back, and open as `newFd`. */
-  | { readonly command: 'putBack'; readonly fd: number; readonly newFd: number }
+  /**
+   * The disk that requests wait for, and that was open as `fd`, is back, and open as `newFd`.
+   * `lookalikes`: the descriptors of the disks that it may be instead.
+   */
+  | {
+      readonly command: 'putBack';
+      readonly fd: number;
+      readonly newFd: number;
+      readonly lookalikes: readonly number[];
+    }
+  /** See `LegConnections.admit`. Does nothing for a local leg. */
+  | { readonly command: 'admitServer'; readonly fd: number; readonly admitted: Admitted | null }
   /**
    * Writes the whole log on its current device again; writes wait meanwhile. Snapshots contain
    * `logFailed` until that has succeeded.

@@ -29,6 +29,7 @@ import type { MirrorDefinition, SyncIntent } from '../../schema/definition.ts';
 import { describePartial, isPartial } from '../../schema/partial-leg.ts';
 import { isUnfilled, type LegRecord, type StateFile } from '../../schema/recorded-state.ts';
 import { VOTERS_MIN } from '../checksums/judge-blocks.ts';
+import { type CacheLoss, findCacheLoss } from '../identity/cache-loss.ts';
 import type { FoundLeg, LegJudgement } from '../identity/judge-leg.ts';
 import { compareStamps, HAS_LOST_DATA } from '../identity/judge-leg.ts';
 import { isMissing, type RecognizedLegs, recognizeLegs } from '../identity/recognize-legs.ts';
@@ -73,6 +74,8 @@ export interface ActivationPlan {
   readonly verdicts: readonly (LegJudgement | null)[];
   /** Legs that hold no valid data. The primary is among them only if the administrator named it. */
   readonly blank: readonly LegIndex[];
+  /** See `RecognizedLegs.inDoubt`. Absent: none, or the administrator has named the source. */
+  readonly inDoubt?: readonly LegIndex[] | undefined;
   /** Legs that lose their present content, because it is not the mirror's or another was named. */
   readonly overwritten: readonly LegIndex[];
   /** For each leg: where it has missed no write, whatever the log says (trust/intact-ranges.ts). */
@@ -151,6 +154,7 @@ export function planActivation(input: PlanInput): ActivationPlan {
     syncIntent,
     verdicts,
     blank,
+    inDoubt: findDoubts(input, legs),
     overwritten: findOverwritten(input, legs, isComplete ? null : copied).filter(
       (leg) => leg !== primary,
     ),
@@ -207,6 +211,10 @@ function isRecordCurrent(input: PlanInput, { stateFile }: RecognizedLegs): boole
   return !isOtherLog(input, stateFile) || stateFile?.legs.every(isUnchanged) === true;
 }
 
+function findDoubts({ source }: PlanInput, { inDoubt }: RecognizedLegs): ActivationPlan['inDoubt'] {
+  return source === null && inDoubt.length > 0 ? inDoubt : undefined;
+}
+
 /**
  * For each leg: the bytes in which it has missed no write. A missing leg is used only if it is
  * proved when it returns.
@@ -220,7 +228,9 @@ function findIntact(input: PlanInput, legs: RecognizedLegs): ByteRanges[] {
     if (!isKnown || record === undefined || blank.includes(legIndex(leg))) return NO_BYTES;
     if (record.missesSince !== null) return record.intact ?? NO_BYTES;
     // The next flush of a client that has waited must reach what the crash has left in its cache.
-    const isInDoubt = isMissing(found[leg]) || found[leg]?.mayHaveLostCache;
+    const one = found[leg];
+    const isInDoubt =
+      isMissing(one) || one?.mayHaveLostCache || findCacheLoss(record, one) !== null;
     const mayLoseWrites = stateFile?.open && isInDoubt && !input.hasNoClients;
     return mayLoseWrites ? NO_BYTES : [{ offset: 0, length: definition.sizeBytes }];
   });
@@ -422,6 +432,8 @@ function chooseSource(input: PlanInput, legs: RecognizedLegs): LegIndex {
   if (isBlank && !confirmed) throw blankSource(input, legs, source);
   const record = legs.stateFile?.legs[source];
   if (record === undefined || record.missesSince === null || confirmed) return source;
+  // The record may be that of another disk.
+  if (legs.ambiguous.includes(source)) return source;
   const { path, missesSince } = record;
   const lack = isUnfilled(record)
     ? 'was never filled completely; copying from it would lose the data that it lacks'
@@ -453,12 +465,30 @@ function findPrimary(input: PlanInput, legs: RecognizedLegs): LegIndex {
   if (!isMissing(found[primary]) && !blank.includes(primary)) {
     // Later the administrator may have chosen it again.
     const isJustReplaced = isLeaving(primary) && definition.legs[primary + 1]?.stage === 'joining';
-    return isJustReplaced ? (target ?? primary) : primary;
+    if (isJustReplaced) return target ?? primary;
+    return findHeirOfCache(input, legs, primary, targets) ?? primary;
   }
   const [failoverTarget] = target === undefined ? targets : [target];
   if (definition.handleErrors && failoverTarget !== undefined) return failoverTarget;
   if (blank.includes(primary)) throw blankSource(input, legs, primary);
   return primary;
+}
+
+/**
+ * Clients that have waited count on their unflushed writes. So a primary that has lost its cache yields to
+ * one of the `complete` legs that has kept its own. Undefined: there is no need, or no such leg.
+ */
+function findHeirOfCache(
+  { definition, found, hasNoClients }: PlanInput,
+  { stateFile }: RecognizedLegs,
+  primary: LegIndex,
+  complete: readonly LegIndex[],
+): LegIndex | undefined {
+  if (!stateFile?.open || hasNoClients || !definition.handleErrors) return undefined;
+  const lossOf = (leg: LegIndex): CacheLoss | null =>
+    findCacheLoss(stateFile.legs[leg] as LegRecord, found[leg]);
+  if (lossOf(primary) === null) return undefined;
+  return complete.find((leg) => lossOf(leg) === null && !found[leg]?.mayHaveLostCache);
 }
 
 function blankSource(input: PlanInput, legs: RecognizedLegs, leg: LegIndex): MirrorError {

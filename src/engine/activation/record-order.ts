@@ -26,6 +26,7 @@ import type { LegLabel } from '../../schema/leg-label.ts';
 import { ancestorsAfter } from '../../schema/lineage.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { isUnfilled, NEVER_IN_SYNC, STATE_FILE_SCHEMA } from '../../schema/recorded-state.ts';
+import { parseStamp, withFlag } from '../../schema/stamp-notes.ts';
 import { clearJoining } from '../changes/change-rules.ts';
 import type { PersistentState } from '../effect.ts';
 import type { FoundLeg } from '../identity/judge-leg.ts';
@@ -80,7 +81,8 @@ export function createStateFile(
       const unfilled = (missesSince !== null && (record === null || record.unfilled)) || undefined;
       const known = { missesSince, unfilled, ...storedRanges(missesSince, plan, leg) };
       // A missing leg is recognized by its record when it returns.
-      if (record !== null && isMissing(found[leg])) return { ...record, ...known };
+      if (record !== null && isMissing(found[leg]))
+        return { ...whileAbsent(record, plan), ...known };
       return { ...newRecord(place, record?.uuid ?? newUuid(), found[leg]), ...known };
     }),
     logTrusted: stateFile?.logTrusted ?? true,
@@ -89,6 +91,14 @@ export function createStateFile(
     grownFrom: plan.copyRegions > 0 ? stateFile?.grownFrom : undefined,
     ...(stateFile === null ? sizeOf(definition) : sizeOfLog(stateFile)),
   };
+}
+
+/** It is unknown for how long a disk has been away that has left an earlier session. */
+function whileAbsent(record: LegRecord, { inDoubt }: ActivationPlan): LegRecord {
+  const { scope, head } = parseStamp(record.stamp);
+  const hasLeft = head.pieces.length > 0 && (scope === null || record.missesSince !== null);
+  const stamp = hasLeft ? withFlag(record.stamp, 'unwatched') : record.stamp;
+  return { ...record, stamp, ...(inDoubt && { isWitness: true }) };
 }
 
 /** The intact ranges are stored only for a leg that is out of sync. */
@@ -106,9 +116,10 @@ function newRecord(
   uuid: string,
   found: FoundLeg | null | undefined,
 ): Omit<LegRecord, 'missesSince'> {
-  const { label = null, identity = null, stamp = null } = found ?? {};
+  const { label = null, identity = null, stamp = null, connection, absence } = found ?? {};
   const generation = label?.leg === uuid ? label.generation : null;
-  return { path, offsetBytes, uuid, generation, identity, stamp };
+  const seen = { ...(connection && { connection }), ...(absence && { absence }) };
+  return { path, offsetBytes, uuid, generation, identity, stamp, ...seen };
 }
 
 /** `LegRecord.missesSince` before the log is written. */

@@ -58,12 +58,12 @@ export function restoreStateFile(
   const kept = left !== null && descendsFrom(left, newest) ? left : null;
   const records = labels.map((label, leg): LegRecord => {
     const { path, offsetBytes } = legs[leg] as LegPlace;
-    const { identity = null, stamp = null } = found[leg] ?? {};
+    const { identity = null, stamp = null, absence } = found[leg] ?? {};
     const missesSince = isCurrent(label, identity, newest) ? null : LAST_SESSION;
     const damage = kept?.legs.find((record) => record.uuid === label.leg)?.damage;
     const unfilled = (missesSince !== null && label.generation === 0) || undefined;
     const known = { uuid: label.leg, generation: label.generation, missesSince, unfilled };
-    return { path, offsetBytes, ...known, identity, stamp, damage };
+    return { path, offsetBytes, ...known, identity, stamp, damage, ...(absence && { absence }) };
   });
   return {
     ...{ schema: STATE_FILE_SCHEMA, uuid, session: LAST_SESSION, open: false },

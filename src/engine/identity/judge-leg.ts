@@ -17,13 +17,15 @@
  */
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { descendsFrom, describeGeneration, type Lineage } from '../../schema/lineage.ts';
-import { type LegRecord, NEVER_IN_SYNC, type OtherUse } from '../../schema/recorded-state.ts';
+import { type Medium, mediumKind, parseMedium } from '../../schema/medium.ts';
+import type { Connection, LegRecord, OtherUse } from '../../schema/recorded-state.ts';
+import { NEVER_IN_SYNC } from '../../schema/recorded-state.ts';
 import {
   compareHeads,
   type HeadSums,
   hasFlag,
   isHeadInDoubt,
-  withoutNotes,
+  parseStamp,
 } from '../../schema/stamp-notes.ts';
 
 /** What is found at the path of a leg. */
@@ -36,6 +38,7 @@ export interface FoundLeg {
   readonly stamp: string | null;
   /** Of a disk of this machine that can be unplugged; see stamp-notes.ts. */
   readonly head?: HeadSums | undefined;
+  readonly connection?: Connection | undefined;
   /** The range of the leg certainly reads as zeroes. */
   readonly isEmpty: boolean;
   /** Too short for the mirror, so it cannot be used and has lost data. */
@@ -46,6 +49,8 @@ export interface FoundLeg {
   readonly otherUse?: OtherUse | undefined;
   /** Of a remote leg: its stamp changed while it was not served, and no mirror has taken it since. */
   readonly wasChanged?: boolean | undefined;
+  /** Of a remote leg: names the last absence of its disk in which others may have written to it. */
+  readonly absence?: string | undefined;
 }
 
 /** By what the server of a remote leg has noticed. */
@@ -142,7 +147,8 @@ function findLackOfProof(known: KnownLeg, found: FoundLeg): LegJudgement | null 
   if (stamp === 'other' && !isBackup) return judgeChange(medium, found);
   if (isOlder) return { kind: 'unproved', reason: 'was replaced by an older copy' };
   if (wasChangedUnserved(known, found)) return judgeChange(medium, found);
-  return stamp === 'same' ? null : doubtWithoutStamp(known, found, medium);
+  const isUnchanged = stamp === 'same' && !hasNewAbsence(known, found);
+  return isUnchanged ? null : doubtWithoutStamp(known, found, medium);
 }
 
 /** The stamp says nothing, for example because the disk was unplugged or the system was restarted. */
@@ -151,17 +157,33 @@ function doubtWithoutStamp(
   found: FoundLeg,
   medium: MediumMatch,
 ): LegJudgement | null {
-  const doubt = doubtMedium(medium, found);
+  const doubt = hasStayedConnected(known, found) ? null : doubtMedium(medium, found);
   const head = compareHeads(known.stamp, found.head);
   if (doubt === IS_COPY) return doubt;
   if (head === 'other') return judgeChange(medium, found);
   // A disk without a serial number has another identity whenever it is plugged in.
   const isRecognized =
-    head === 'same' && found.label !== null && TEMPORARY.test(found.identity ?? '');
+    head === 'same' && found.label !== null && mediumKind(found.identity) === 'nameless';
   if (doubt !== null && !isRecognized) return doubt;
-  if (isHeadInDoubt(known.stamp, found.head)) return WAS_UNWATCHED;
-  return found.head !== undefined && hasFlag(known.stamp, 'unwatched') ? WAS_UNWATCHED : null;
+  return wasUnwatched(known, found) ? WAS_UNWATCHED : null;
 }
+
+/** Then it is the same disk, whatever else identifies it. */
+function hasStayedConnected({ connection }: KnownLeg, found: FoundLeg): boolean {
+  if (connection?.sequence == null) return false;
+  const { boot, sequence } = found.connection ?? {};
+  return connection.boot === boot && connection.sequence === sequence;
+}
+
+/** True if the disk was away where others could write to it, and its first bytes cannot rule that out. */
+export function wasUnwatched(known: KnownLeg, found: FoundLeg): boolean {
+  if (hasNewAbsence(known, found)) return true;
+  if (found.head === undefined) return false;
+  return hasFlag(known.stamp, 'unwatched') || isHeadInDoubt(known.stamp, found.head);
+}
+
+const hasNewAbsence = (known: KnownLeg, { absence }: FoundLeg): boolean =>
+  absence !== undefined && absence !== known.absence;
 
 const WAS_UNWATCHED: LegJudgement = {
   kind: 'unproved',
@@ -175,9 +197,9 @@ export function wasChangedUnserved(known: KnownLeg, found: FoundLeg): boolean {
   if (found.wasChanged !== true || known.identity === null || found.stamp === null) return false;
   if (known.stamp === null) return true;
   // The count of writes of a disk ends when it is unplugged, or its system is restarted.
-  return (
-    known.identity.startsWith('disk ') && compareStamps(known.stamp, found.stamp) === 'unknown'
-  );
+  const kind = mediumKind(known.identity);
+  const isDisk = kind === 'disk' || kind === 'enclosure';
+  return isDisk && compareStamps(known.stamp, found.stamp) === 'unknown';
 }
 
 function judgeChange(medium: MediumMatch, found: FoundLeg): LegJudgement {
@@ -246,53 +268,53 @@ export type MediumMatch = 'same' | 'other' | 'probablySame' | 'probablyOther' | 
 /** Compares two identities (io/identity/leg-identity.ts). */
 export function compareMedia(recorded: string | null, found: string | null): MediumMatch {
   if (recorded === null || found === null) return 'unknown';
-  // A loop device over a whole file is that file.
-  const names = [recorded, found].map((name) => name.replace(/ from 0$/, ''));
-  // mirrorctl 0.1 has recorded such files without the mark.
-  const [one = '', other = ''] = names.map((name) => name.replace(RENUMBERED, ''));
-  const isWeak = RENUMBERED.test(found) || names.every((name) => WITHOUT_BIRTH.test(name));
-  if (isWeak) return one === other ? 'probablySame' : 'probablyOther';
-  if (one === other) return 'same';
+  const [one, other] = [parseMedium(recorded), parseMedium(found)];
+  const isWeak = other.isRenumbered || (one.lacksBirth && other.lacksBirth);
+  if (isWeak) return one.name === other.name ? 'probablySame' : 'probablyOther';
+  if (isSameMedium(one, other)) return 'same';
   // A disk without a serial number can be told from others only until the system restarts.
-  const boot = TEMPORARY.exec(one)?.[0];
-  return boot === undefined || other.startsWith(boot) ? 'other' : 'unknown';
+  return one.boot === null || one.boot === other.boot ? 'other' : 'unknown';
 }
 
-const RENUMBERED = / renumbered\b/;
-const WITHOUT_BIRTH = /^file \d+ 0( |$)/;
-const TEMPORARY = /^boot [^:]*:/;
+/** NVMe drives of one model may share a number, which Linux then leaves to any one of them. */
+function isSameMedium(one: Medium, other: Medium): boolean {
+  if (one.nvme === null || other.nvme === null) return one.name === other.name;
+  if (one.nvme.drive !== other.nvme.drive) return false;
+  if (one.name === other.name) return true;
+  const isSamePart = one.nvme.namespace === other.nvme.namespace && one.start === other.start;
+  return isSamePart && (one.nvme.isNumberMadeUp || other.nvme.isNumberMadeUp);
+}
+
+/** True if both identities name the same file or disk, without any doubt about the spelling. */
+export const isSameIdentity = (one: string | null, other: string | null): boolean =>
+  one === other || compareMedia(one, other) === 'same';
 
 /**
  * True if the same disk may have had another identity before: it has no serial number, and gets a new
  * identity whenever it is attached, or it has only the number of its USB enclosure.
  */
-export const isWeakIdentity = (identity: string | null): boolean =>
-  TEMPORARY.test(identity ?? '') || (identity?.startsWith('disk usb-') ?? false);
+export function isWeakIdentity(identity: string | null): boolean {
+  const kind = mediumKind(identity);
+  return kind === 'nameless' || kind === 'enclosure';
+}
 
-/** Stamps are `SCOPE VALUE`; those of different scopes cannot be compared. */
+/** Stamps of different scopes cannot be compared. */
 export function compareStamps(
   recorded: string | null,
   found: string | null,
 ): 'same' | 'other' | 'unknown' {
   if (recorded === null || found === null) return 'unknown';
-  const [before, now] = [startOf(recorded), startOf(found)];
-  if (before && now && before !== now) return 'other';
-  if (found.startsWith(NO_SCOPE)) return 'unknown';
-  if (withoutNotes(recorded) === withoutNotes(found)) return 'same';
-  return recorded.split(' ')[0] === found.split(' ')[0] ? 'other' : 'unknown';
+  const [before, now] = [parseStamp(recorded), parseStamp(found)];
+  if (before.start && now.start && before.start !== now.start) return 'other';
+  if (now.scope === null || now.scope !== before.scope || now.start !== before.start)
+    return 'unknown';
+  return before.count === now.count ? 'same' : 'other';
 }
 
-/** The scope of a stamp that does not count writes. */
-const NO_SCOPE = '-';
 export const EMPTY_START = 'empty';
 
-/**
- * The part of a stamp that describes the first bytes of the leg; empty if they are unreadable. Null
- * unless the leg is a disk without a label that may be in an enclosure.
- */
-export function startOf(stamp: string | null | undefined): string | null {
-  return /^\S*#(\S*)/.exec(stamp ?? '')?.[1] ?? null;
-}
+/** See `Stamp.start`. */
+export const startOf = (stamp: string | null | undefined): string | null => parseStamp(stamp).start;
 
 /** True if a disk begins with the data of the leg, in whichever enclosure of the same kind it is. */
 export function startsAsBefore(known: KnownLeg, { stamp }: FoundLeg): boolean {
@@ -313,7 +335,7 @@ function describeDivergence(mirror: KnownMirror, label: LegLabel): string {
 }
 
 function describeStranger(known: KnownLeg | null): string {
-  if (known?.generation === null && TEMPORARY.test(known.identity ?? '')) {
+  if (known?.generation === null && mediumKind(known.identity) === 'nameless') {
     return 'cannot be recognized: it has no serial number and no space for a label';
   }
   return IS_STRANGER;

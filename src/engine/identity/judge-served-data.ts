@@ -1,26 +1,39 @@
 /**
- * Decides whether a server that starts has the data that it had before. Mirrors know that data by its
- * `id` (state-dir/served-leg-file.ts), and do not use a leg whose server reports another one.
+ * Decides whether a server has the data that it had before, when it starts and when its disk returns.
+ * Mirrors know that data by its `id` (state-dir/served-leg-file.ts), and do not use a leg whose server
+ * reports another one.
  */
 
+import type { LegLabel } from '../../schema/leg-label.ts';
 import { NO_LINEAGE } from '../../schema/lineage.ts';
-import { type FoundLeg, isProved, judgeLeg } from './judge-leg.ts';
+import type { Connection } from '../../schema/recorded-state.ts';
+import {
+  compareMedia,
+  type FoundLeg,
+  isLegOf,
+  judgeLeg,
+  type KnownLeg,
+  type KnownMirror,
+} from './judge-leg.ts';
+import { claimOf, mayServe, type Service } from './may-serve.ts';
 
 /** What the server has recorded. */
 export interface ServedData {
   readonly id: string;
   readonly identity: string | null;
   readonly stamp: string | null;
+  readonly connection?: Connection | undefined;
   readonly sizeBytes: number;
 }
 
 /**
  * - `same`: it keeps its `id` and its life.
+ * - `unwatched`: it keeps its `id`, but others may have written it. Its mirror decides what follows.
  * - `labelled`: another file or disk has the label of this `id` in a shared log, which judges it.
  * - `changed`: it gets another `id`, and its label proves nothing.
  * - `unknown`: it gets another `id`; a mirror may recognize it by its label.
  */
-export type Continuity = 'same' | 'labelled' | 'changed' | 'unknown';
+export type Continuity = 'same' | 'unwatched' | 'labelled' | 'changed' | 'unknown';
 
 export function judgeServedData(
   before: ServedData | null,
@@ -28,13 +41,66 @@ export function judgeServedData(
   sizeBytes: number,
 ): Continuity {
   if (before === null || before.id === '') return 'unknown';
-  const { id: uuid, identity, stamp } = before;
-  const known = { uuid, identity, stamp, generation: null, missesSince: null };
+  const { id: uuid, identity, stamp, connection } = before;
+  const known = { uuid, identity, stamp, connection, generation: null, missesSince: null };
   // Mirrors write the labels, so the server cannot expect a certain one.
   const isEmpty = found.isEmpty && found.label === null;
   const unlabelled = { ...found, label: null, labelFault: undefined, isEmpty };
   const verdict = judgeLeg({ ...NO_LINEAGE, uuid: '' }, known, unlabelled);
   if (verdict.kind === 'diverged') return 'changed';
-  if (isProved(verdict)) return before.sizeBytes <= sizeBytes ? 'same' : 'changed';
+  const continuity = continuityOf(serviceOf({ known, found: unlabelled, verdict }));
+  if (continuity !== 'unknown') return before.sizeBytes <= sizeBytes ? continuity : 'changed';
   return found.label?.leg === uuid ? 'labelled' : 'unknown';
+}
+
+/** A server knows no other leg, so a better one may be at hand. */
+function serviceOf(examined: Parameters<typeof claimOf>[0]): Service {
+  return mayServe(claimOf(examined, [], 'return'), 'doubtful', 'return');
+}
+
+function continuityOf(service: Service): 'same' | 'unwatched' | 'unknown' {
+  if (service === 'serves') return 'same';
+  return service === 'serves-in-doubt' ? 'unwatched' : 'unknown';
+}
+
+/** What a server knows of a disk that has left. */
+export interface DepartedDisk {
+  readonly identity: string | null;
+  readonly stamp: string | null;
+  /** The last label that it is sure to have; null: it has none. */
+  readonly written: LegLabel | null;
+  /** The last one that the server has tried to write, which the disk may have as well. */
+  readonly offered: LegLabel | null;
+}
+
+/** Null: `found` is another disk, such as a clone, or another one in the same enclosure. */
+export function judgeServedReturn(
+  departed: DepartedDisk,
+  found: FoundLeg,
+): Exclude<Continuity, 'labelled'> | null {
+  const { mirror, known } = recordFor(departed, found.label);
+  if (!isLegOf(mirror.uuid, known, found)) return null;
+  const verdict = judgeLeg(mirror, known, found);
+  const continuity = continuityOf(serviceOf({ known, found, verdict }));
+  if (continuity !== 'unknown') return continuity;
+  const hasItsNumber = compareMedia(known.identity, found.identity) === 'same';
+  if (verdict.isDoubtful === true) return hasItsNumber || found.label !== null ? 'unknown' : null;
+  return hasItsNumber && verdict.kind !== 'foreign' ? 'changed' : null;
+}
+
+/** What a mirror would have recorded of the disk, if `label` is one that the server has passed on. */
+function recordFor(
+  { identity, stamp, written, offered }: DepartedDisk,
+  label: LegLabel | null,
+): { readonly mirror: KnownMirror; readonly known: KnownLeg } {
+  const own = [offered, written].find((one) => one !== null && one.leg === label?.leg) ?? null;
+  const isSameLeg = own === null || own.leg === written?.leg;
+  const generation = isSameLeg ? (written?.generation ?? null) : null;
+  const uuid = (own ?? written)?.mirror ?? '';
+  // The mirror judges where a label comes from. A newer one than the server has seen is of another computer.
+  const isSeen = label !== null && label.generation <= (own?.generation ?? 0);
+  return {
+    mirror: { ...(isSeen ? label : NO_LINEAGE), uuid },
+    known: { uuid: own?.leg ?? '', identity, stamp, generation, missesSince: null },
+  };
 }

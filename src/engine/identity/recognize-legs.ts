@@ -1,6 +1,6 @@
 /**
  * Recognizes all legs of a mirror together: finds the record of the state file for what is at each
- * path, because disks exchange their names, and lets judge-leg.ts decide about each.
+ * path, because disks exchange their names, and lets judge-leg.ts and may-serve.ts decide about each.
  *
  * A leg that is not proved gets a complete copy. But if one that counted as in sync has diverged, or if
  * one is newer than the state file, it is unknown which data is right. That is a contradiction: the
@@ -22,7 +22,10 @@ import {
   judgeLeg,
   startOf,
   startsAsBefore,
+  wasUnwatched,
 } from './judge-leg.ts';
+import type { Claim, Service } from './may-serve.ts';
+import { claimOf, findLookalikes, isServing, mayServe, sourceAmong } from './may-serve.ts';
 import { findTakenLegs, withoutFormerLabel } from './taken-legs.ts';
 
 /** For each leg of the definition, what is at its path; null if that cannot be opened. */
@@ -61,6 +64,10 @@ export interface RecognizedLegs {
   readonly verdicts: readonly (LegJudgement | null)[];
   /** The legs that need a complete copy, and are not read until then. */
   readonly blank: readonly LegIndex[];
+  /** Legs that are used although others may have written one of them. They must be compared. */
+  readonly inDoubt: readonly LegIndex[];
+  /** Disks without a label that may have changed places, so that their records may not be theirs. */
+  readonly ambiguous: readonly LegIndex[];
   /** Legs that hold nothing but what the mirror has written, so overwriting them needs no question. */
   readonly members: readonly LegIndex[];
   /** Why it is unknown which leg has the right data, as sentences without a full stop. */
@@ -97,18 +104,26 @@ export function recognizeLegs(
       ? { kind: 'foreign', reason }
       : leg && judgeLeg(mirror, records[index] ?? null, leg);
   });
-  const verdicts = resolveDoubts(
-    resolveAbsences(resolveEnclosures(judged, records, found), stateFile),
-    records,
-    found,
-    isLogAccepted,
+  const { services, ambiguous } = judgeDisks(judged, records, found);
+  const served = judged.map((verdict, leg) =>
+    isServing(services[leg]) ? acceptedAs(records[leg]) : verdict,
   );
+  const verdicts = resolveDoubts(served, records, found, isLogAccepted);
+  const isInDoubt = (leg: LegIndex): boolean => {
+    const [verdict, record, one] = [verdicts[leg], records[leg], found[leg]];
+    if (!verdict || !record || !one || !isProved(verdict)) return false;
+    if (isServing(services[leg])) return services[leg] === 'serves-in-doubt';
+    return record.isWitness === true || wasUnwatched(record, one);
+  };
   const diverged = found.flatMap((leg, index) => {
     const verdict = verdicts[index];
     const contradicts = leg && verdict && isContradiction(mirror, records[index], leg, verdict);
     return contradicts ? [`leg ${legs[index]?.path} ${verdict.reason}`] : [];
   });
-  const exchanges = isLogAccepted ? [] : findPossibleExchanges(uuid, records, found);
+  const exchanges = [
+    ...(isLogAccepted ? [] : findPossibleExchanges(uuid, records, found)),
+    ...describeAmbiguity(ambiguous, records),
+  ];
   const needsCopy = (leg: LegIndex): boolean => {
     const [verdict, record, one] = [verdicts[leg], records[leg], found[leg]];
     if (legs[leg]?.stage === 'joining' || record?.missesSince === NEVER_IN_SYNC) return true;
@@ -116,28 +131,36 @@ export function recognizeLegs(
     if (!verdict || !record) return Boolean(taken[leg]);
     return one?.isShort ? isKnownAs(uuid, record, one) : !isProved(verdict);
   };
-  const isMember = (leg: LegIndex): boolean => {
-    const [verdict, record, one] = [verdicts[leg], records[leg], found[leg]];
-    if (!verdict || !record || !one || verdict.kind === 'diverged') return false;
-    // A disk that has failed is likely to be exchanged.
-    if (verdict.evidence === 'enclosure') {
-      return record.missesSince === null || startsAsBefore(record, one);
-    }
-    if (verdict.kind === 'foreign') return false;
-    return isLegOf(uuid, record, one) || (isProved(verdict) && isKnownAs(uuid, record, one));
-  };
   const outdated = findNewerLabels(definition, stateFile, found, offline, verdicts);
   const indices = legs.map((_, leg) => legIndex(leg));
   return {
     stateFile,
     verdicts,
     blank: indices.filter(needsCopy),
-    members: indices.filter(isMember),
+    inDoubt: indices.filter(isInDoubt),
+    ambiguous,
+    members: indices.filter((leg) => isMember(uuid, records[leg], found[leg], verdicts[leg])),
     contradictions: [...new Set([...diverged, ...exchanges.map(({ text }) => text), ...outdated])],
     maybeExchanged: exchanges.map(({ path }) => path),
     outdated,
     newest: findNewest(mirror, found),
   };
+}
+
+/** See `RecognizedLegs.members`. */
+function isMember(
+  mirror: string,
+  record: LegRecord | undefined,
+  found: FoundLeg | null | undefined,
+  verdict: LegJudgement | null | undefined,
+): boolean {
+  if (!verdict || !record || !found || verdict.kind === 'diverged') return false;
+  // A disk that has failed is likely to be exchanged.
+  if (verdict.evidence === 'enclosure') {
+    return record.missesSince === null || startsAsBefore(record, found);
+  }
+  if (verdict.kind === 'foreign') return false;
+  return isLegOf(mirror, record, found) || (isProved(verdict) && isKnownAs(mirror, record, found));
 }
 
 /** Without the stamps that `--accept-log` overrules, and the labels that an activation was to replace. */
@@ -229,20 +252,53 @@ function seemsToStay(own: LegRecord | undefined, other: LegRecord, leg: FoundLeg
   return medium === 'probablySame' || (medium === 'probablyOther' && areEqual);
 }
 
-/**
- * An absence is only a reason to compare a disk with another one. If no leg is current, as after all disks
- * were away for long, one that was in sync is accepted, and the others are compared with it.
- */
-function resolveAbsences(
+function acceptedAs(record: LegRecord | undefined): LegJudgement {
+  return { kind: record?.missesSince === null ? 'current' : 'behind', reason: '' };
+}
+
+/** Asks may-serve.ts about each leg that is present and has a record. */
+function judgeDisks(
   verdicts: readonly (LegJudgement | null)[],
-  stateFile: StateFile | null,
-): readonly (LegJudgement | null)[] {
-  if (stateFile === null || verdicts.some((verdict) => verdict?.kind === 'current'))
-    return verdicts;
-  const chosen = [stateFile.primary, ...verdicts.keys()].find(
-    (leg) => verdicts[leg]?.evidence === 'absence' && stateFile.legs[leg]?.missesSince === null,
+  records: readonly LegRecord[],
+  found: Found,
+): { readonly services: (Service | null)[]; readonly ambiguous: LegIndex[] } {
+  const isEmpty = (leg: FoundLeg): boolean => leg.isEmpty || startOf(leg.stamp) === EMPTY_START;
+  const hasData = found.some((leg) => leg !== null && !isEmpty(leg));
+  const unplaced = records.filter((_, leg) => {
+    const verdict = verdicts[leg];
+    return !verdict || !(isProved(verdict) || verdict.evidence === 'absence');
+  });
+  const claims = records.map((known, leg): Claim | null => {
+    const [verdict, one] = [verdicts[leg], found[leg]];
+    if (!verdict || !one) return null;
+    // An empty disk beside one with data has taken the place of the leg.
+    if (verdict.evidence === 'enclosure' && hasData && isEmpty(one)) return null;
+    const others = unplaced.filter((record) => record !== known);
+    const lookalikes = findLookalikes(known, one, others);
+    return claimOf({ known, found: one, verdict }, lookalikes, 'activation');
+  });
+  const services = claims.map((claim) => {
+    const others = claims.flatMap((other) => (other === null || other === claim ? [] : [other]));
+    return claim && mayServe(claim, sourceAmong(others), 'activation');
+  });
+  const isUndecided = claims.some(
+    (claim, leg) => claim?.identity === 'ambiguous' && services[leg] === 'needs-owner',
   );
-  return chosen === undefined ? verdicts : verdicts.with(chosen, { kind: 'current', reason: '' });
+  const ambiguous = verdicts.flatMap((verdict, leg) =>
+    isUndecided && verdict?.evidence === 'enclosure' ? [legIndex(leg)] : [],
+  );
+  return { services, ambiguous };
+}
+
+function describeAmbiguity(
+  ambiguous: readonly LegIndex[],
+  records: readonly LegRecord[],
+): { readonly path: string; readonly text: string }[] {
+  return ambiguous.flatMap((leg) => {
+    const { path, missesSince } = records[leg] as LegRecord;
+    const text = `leg ${path} has no label, so its enclosure may now hold the disk of another leg, which lacks data`;
+    return missesSince === null ? [{ path, text }] : [];
+  });
 }
 
 /**
@@ -276,35 +332,12 @@ function resolveDoubts(
       !verdict.isDoubtful || records.some((_, other) => mediumOf(leg, other) === 'same');
     return !isCopy || (isLogAccepted && !isOlder);
   };
-  const isInSync = (leg: number): boolean => records[leg]?.missesSince === null;
   const hasData = verdicts.some((verdict, leg) => {
     return verdict !== null && (isDoubtful(leg) || isProved(verdict)) && !found[leg]?.isEmpty;
   });
   return verdicts.map((verdict, leg) => {
     if (!isDoubtful(leg) || (hasData && found[leg]?.isEmpty)) return verdict;
-    return { kind: isInSync(leg) ? 'current' : 'behind', reason: '' };
-  });
-}
-
-/**
- * A disk without a label may have been exchanged within its enclosure. If no leg is current, so that
- * none can be compared with it, such a disk is accepted. It is not if its enclosure may be that of a
- * leg that has missed writes, or if it is empty while another leg has data.
- */
-function resolveEnclosures(
-  verdicts: readonly (LegJudgement | null)[],
-  records: readonly LegRecord[],
-  found: Found,
-): readonly (LegJudgement | null)[] {
-  if (verdicts.some((verdict) => verdict?.kind === 'current')) return verdicts;
-  const isEmpty = (leg: FoundLeg): boolean => leg.isEmpty || startOf(leg.stamp) === EMPTY_START;
-  const hasData = found.some((leg) => leg !== null && !isEmpty(leg));
-  const stale = records.filter(({ missesSince }) => missesSince !== null);
-  return verdicts.map((verdict, index) => {
-    const leg = found[index];
-    if (!leg || verdict?.evidence !== 'enclosure') return verdict;
-    const mayBeStale = stale.some(({ identity }) => identity === leg.identity);
-    return mayBeStale || (hasData && isEmpty(leg)) ? verdict : { kind: 'current', reason: '' };
+    return acceptedAs(records[leg]);
   });
 }
 

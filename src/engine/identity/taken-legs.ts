@@ -3,7 +3,7 @@
  * first activation. Until then it is not locked, and has neither a label nor a record.
  */
 import type { LegDefinition, MirrorDefinition, SeenLeg } from '../../schema/definition.ts';
-import { compareStamps, type FoundLeg } from './judge-leg.ts';
+import { compareStamps, type FoundLeg, isSameIdentity } from './judge-leg.ts';
 
 /**
  * `isPromised`: the leg may be overwritten, or was declared equal. A file that holds data may still
@@ -50,7 +50,8 @@ export function mayOverwrite(
   found: FoundLeg,
 ): boolean {
   const isChanged = hasNewLabel(mirror, leg, found) || isWritten(leg, found);
-  return found.identity === leg.mayOverwrite && !isChanged;
+  const isSame = leg.mayOverwrite !== undefined && isSameIdentity(leg.mayOverwrite, found.identity);
+  return isSame && !isChanged;
 }
 
 /**

@@ -15,6 +15,7 @@ import path from 'node:path';
 import type { DeviceExtent } from '../../core/byte-ranges.ts';
 import { tryOrNull } from '../../core/errors.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
+import type { LegRecord } from '../../schema/recorded-state.ts';
 
 export interface DeviceIdentity {
   readonly kind: 'file' | 'block' | 'remote';
@@ -32,6 +33,8 @@ export interface DeviceIdentity {
   readonly medium?: string | null;
   /** Of an open remote leg: its server has reported that others have written it. */
   readonly wasWritten?: boolean;
+  /** Of an open remote leg: what its server has reported for these keys of `LegRecord`. */
+  readonly arrival?: Pick<LegRecord, 'connection' | 'absence'>;
   /** Of a leg in a shared log: the identifier that its server must report. */
   readonly data?: string;
 }

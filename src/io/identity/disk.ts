@@ -23,6 +23,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { tryOrNull } from '../../core/errors.ts';
 import type { DiskName } from '../../schema/health-record.ts';
+import { formatNvmeName } from '../../schema/medium.ts';
 import type { IoError } from '../backend.ts';
 import { disksBelow, namesIn } from '../open/device-holders.ts';
 import { withErrno } from '../syscalls/file-calls.ts';
@@ -124,6 +125,20 @@ const UNIQUE = ['dm/uuid', 'md/uuid', 'wwid', 'device/wwid', 'serial', 'device/s
 export function uniqueNumberOf(directory: string): string | null {
   const unique = UNIQUE.map((name) => readSysfs(`${directory}/${name}`)).find(Boolean);
   return unique ?? numberOfEnclosure(directory);
+}
+
+/**
+ * The part of an identity that names an NVMe drive; empty for other disks. Its `wwid` alone does not last:
+ * cheap drives of one model report the same, and Linux leaves it to the one that is ready first
+ * (nvme_init_ns_head in drivers/nvme/host/core.c). A target on a network may invent its serial number at
+ * each start, and a subsystem with several paths, which has an `iopolicy`, does not tell its transport.
+ */
+export function nvmeNameOf(directory: string): string {
+  const read = (name: string): string | null => readSysfs(`${directory}/${name}`);
+  const serial = read('wwid') && read('device/serial');
+  if (!serial || (read('device/transport') ?? 'pcie') !== 'pcie') return '';
+  if (read('device/iopolicy') !== null) return '';
+  return formatNvmeName(read('device/model') ?? '', serial, read('nsid') ?? '');
 }
 
 /**

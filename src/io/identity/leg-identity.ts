@@ -9,7 +9,7 @@
  *   disk      WWID or serial number (disk.ts)              likewise
  *   others    number of the disk since the system started  likewise
  *
- * A stamp is `SCOPE VALUE`; only those of one scope can be compared.
+ * schema/medium.ts reads identities. A stamp is `SCOPE VALUE`; only those of one scope can be compared.
  *
  * A USB or FireWire enclosure may report an identity of its own, whatever disk is in it. If such a
  * leg has no label, its stamp is `SCOPE#START VALUE`, with a digest of its first bytes, or
@@ -20,9 +20,11 @@ import { createHash } from 'node:crypto';
 import type { BigIntStats } from 'node:fs';
 import fs from 'node:fs';
 import type { DeviceExtent } from '../../core/byte-ranges.ts';
+import { mediumKind, parseMedium } from '../../schema/medium.ts';
+import type { Connection } from '../../schema/recorded-state.ts';
 import { pageAlignedBuffer, preadSync } from '../syscalls/file-calls.ts';
 import { backingFileOf, deviceNumber, readBootId, readSysfs, statOf } from './device-identity.ts';
-import { mayBeEnclosed, uniqueNumberOf } from './disk.ts';
+import { canBeUnplugged, mayBeEnclosed, nvmeNameOf, uniqueNumberOf } from './disk.ts';
 import { readMounts } from './mount-table.ts';
 
 /** Begins an identity that is valid until the system restarts. */
@@ -51,14 +53,14 @@ function fileSystemType(dev: bigint): string {
 
 /** True for a disk without a serial number. */
 export function isTemporary(identity: string | null): boolean {
-  return identity?.startsWith(TEMPORARY) ?? false;
+  return mediumKind(identity) === 'nameless';
 }
 
 /** True if it tells the file or disk from all others, also after a restart. */
 export function isLasting(identity: string | null): boolean {
-  return (
-    identity !== null && !isTemporary(identity) && !/^file \d+ (0|\d+ renumbered)\b/.test(identity)
-  );
+  if (identity === null) return false;
+  const { kind, isRenumbered, lacksBirth } = parseMedium(identity);
+  return kind !== 'nameless' && !isRenumbered && !lacksBirth;
 }
 
 function diskIdentity(directory: string): string {
@@ -71,7 +73,8 @@ function diskIdentity(directory: string): string {
     return `${legIdentity(backing)} from ${readSysfs(`${directory}/loop/offset`)}`;
   }
   const unique = uniqueNumberOf(directory);
-  return unique === null ? `${TEMPORARY}${systemStart(directory)}` : `disk ${unique}`;
+  if (unique === null) return `${TEMPORARY}${systemStart(directory)}`;
+  return `disk ${unique}${nvmeNameOf(directory)}`;
 }
 
 /** The stamp of a file or disk; null if writes to it cannot be detected. */
@@ -119,8 +122,18 @@ function digestStart({ fd, offsetBytes, lengthBytes }: OpenRange): string {
 
 /** A text that changes when the system starts, and when a disk is inserted. */
 function systemStart(directory: string): string {
-  const sequence = readSysfs(`${directory}/diskseq`) ?? readSysfs(`${directory}/../diskseq`);
-  return `${readBootId()}:${sequence}`;
+  return `${readBootId()}:${sequenceOf(directory)}`;
+}
+
+/** Linux 5.15 and later number the disks in the order in which they appear. */
+const sequenceOf = (directory: string): string | null =>
+  readSysfs(`${directory}/diskseq`) ?? readSysfs(`${directory}/../diskseq`);
+
+/** Undefined unless it is a disk that can be unplugged, or a partition of one. */
+export function legConnection(stat: BigIntStats): Connection | undefined {
+  const number = stat.isBlockDevice() ? deviceNumber(stat.rdev) : null;
+  if (number === null || !canBeUnplugged(number)) return undefined;
+  return { boot: readBootId() ?? '', sequence: sequenceOf(`/sys/dev/block/${number}`) };
 }
 
 /** The status of the file behind a loop device or one of its partitions; null: there is none. */

@@ -16,7 +16,7 @@
 import type { ByteRange } from '../../core/byte-ranges.ts';
 import { DISK_DOUBT_EVERY_MS, DISK_DOUBT_MS } from '../../core/time-limits.ts';
 import { byteOffset, type LegIndex } from '../../core/units.ts';
-import { withFlag, withHead } from '../../schema/stamp-notes.ts';
+import { UNKNOWN_HEAD, withFlag, withHead } from '../../schema/stamp-notes.ts';
 import type { Backend, Done, FlushOperation, IoError, LogWrite, Operation } from '../backend.ts';
 import type { CopyAccess } from '../copy/copy-access.ts';
 import { goneError, isGone } from '../identity/disk.ts';
@@ -157,7 +157,7 @@ export class RemovableDisk {
   }
 
   #describeDeparture(): Departure {
-    const stamp = withHead(null, this.#head?.sums(this.#writes.flushed) ?? []);
+    const stamp = withHead(null, this.#head?.sums(this.#writes.flushed) ?? UNKNOWN_HEAD);
     return { stamp: this.#writes.hasWritesOfClients ? withFlag(stamp, 'unflushed') : stamp };
   }
 
@@ -341,13 +341,20 @@ export class RemovableDisk {
   /**
    * Continues on the disk that is open as `fd`, which the caller has recognized and may close afterwards.
    * False: nothing waits for it. `resume` is called before the operations that have waited continue.
+   * `lookalikes`: the disks of other legs that are away, and that the returned one may be instead. They may
+   * have left before a write or flush that this one has completed, so their writes are repeated, too.
    */
-  putBack(fd: number, resume: (lacks: UnflushedWrites['lacks']) => void): boolean {
+  putBack(
+    fd: number,
+    resume: (lacks: UnflushedWrites['lacks']) => void,
+    lookalikes: readonly RemovableDisk[] = [],
+  ): boolean {
     if (this.state !== 'away' || this.departure === null) return false;
     if (replaceOpenFile(this.#device.fd, fd) < 0) return false;
     const leftAt = this.since;
     this.#enter('returning');
     const { leg } = this.place;
+    for (const other of lookalikes) this.#adoptWritesOf(other);
     const ended = (error: IoError | null): void => {
       if (this.state !== 'returning') return;
       if (isGone(this.#device)) {
@@ -372,6 +379,14 @@ export class RemovableDisk {
       this.#repeat(this.#writes.repetitions(leg), repeated),
     );
     return true;
+  }
+
+  #adoptWritesOf(other: RemovableDisk): void {
+    if (other.lacks !== 'nothing') this.#writes.skip();
+    const waiting = other.#waiting.map(({ operation }) => operation).filter(isWrite);
+    for (const write of [...other.#writes.repetitions(this.place.leg), ...waiting]) {
+      this.#writes.keep({ ...write, fua: false });
+    }
   }
 
   #repeat(writes: readonly Write[], ended: Done, next = 0): void {

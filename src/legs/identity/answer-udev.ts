@@ -11,7 +11,7 @@ import type fs from 'node:fs';
 import os from 'node:os';
 import { attempt } from '../../core/errors.ts';
 import { JsonFault } from '../../core/json-reader.ts';
-import { startOf } from '../../engine/identity/judge-leg.ts';
+import { isSameIdentity, startOf } from '../../engine/identity/judge-leg.ts';
 import { deviceNumber, sizeInSysfs, statOf } from '../../io/identity/device-identity.ts';
 import { countAlike, mayBeEnclosed } from '../../io/identity/disk.ts';
 import { readLabelSlot } from '../../io/identity/label-slot.ts';
@@ -86,7 +86,7 @@ function isLegOfMirror(paths: StatePaths, name: string, disk: ProbedDisk): boole
     const record = records[leg];
     const wasAtPath = (kind: 'definition' | 'stateFile'): boolean =>
       statOf(path)?.rdev === disk.stat.rdev && isWrittenSinceStart(filePath(paths, name, kind));
-    if (record?.identity === disk.identity) {
+    if (record !== undefined && isSameIdentity(record.identity, disk.identity)) {
       return isRecordedDisk(record, records, disk, wasAtPath('stateFile'));
     }
     const identity = record?.identity ?? null;
@@ -113,7 +113,9 @@ function isRecordedDisk(
   wasUsed: boolean,
 ): boolean {
   if (!disk.identity?.startsWith('disk ')) return true;
-  const legsAlike = records.filter(({ identity }) => identity === disk.identity).length;
+  const legsAlike = records.filter(({ identity }) =>
+    isSameIdentity(identity, disk.identity),
+  ).length;
   if (countTwins(disk) > legsAlike) {
     return (wasUsed || Boolean(startOf(record.stamp))) && mayHaveContent(record, disk);
   }
@@ -126,7 +128,8 @@ const countTwins = ({ identity }: ProbedDisk): number =>
 /** The file of a server outlives the mirror, so a disk that has space for a label is left to that. */
 function isServedWithoutLabel(paths: StatePaths, name: string, disk: ProbedDisk): boolean {
   const served = readServedLeg(paths, name);
-  const isDisk = served?.identity === disk.identity && !disk.identity?.startsWith('file ');
+  const isServed = served !== null && isSameIdentity(served.identity, disk.identity);
+  const isDisk = isServed && !disk.identity?.startsWith('file ');
   return isDisk && (served?.sizeBytes ?? 0) > disk.labelAt && countTwins(disk) <= 1;
 }
 

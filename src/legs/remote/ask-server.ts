@@ -11,6 +11,7 @@ import { open } from 'node:fs/promises';
 import { aboutLeg, MirrorError } from '../../core/errors.ts';
 import { FORMATS, HINT_UPGRADE, LaterVersion, versioned } from '../../core/format-versions.ts';
 import {
+  converted,
   count,
   describeFault,
   flag,
@@ -43,19 +44,29 @@ import {
 } from '../../nbd/client/open-export.ts';
 import { diskName } from '../../schema/health-record.ts';
 import { legLabel } from '../../schema/leg-label.ts';
+import { identityIn } from '../../schema/medium.ts';
 import { parseNbdUri } from '../../schema/nbd-uri.ts';
+import { connection } from '../../schema/recorded-state.ts';
 import { type DataLayout, dataLayout, readLayouts } from '../sources/data-layout.ts';
 
-const foundLeg = object<Omit<FoundLeg, 'head'>>({
+const sharedLeg = object<Omit<FoundLeg, 'head'> & { readonly fullIdentity?: string | undefined }>({
   label: nullable(legLabel),
   labelFault: optional(object({ text, isLater: flag })),
   identity: nullable(text),
+  fullIdentity: optional(text),
   stamp: nullable(text),
   isEmpty: flag,
   isShort: flag,
   mayHaveLostCache: withDefault(flag, true),
   otherUse: optional(object({ by: text, isSure: flag })),
   wasChanged: optional(flag),
+  connection: optional(connection),
+  absence: optional(text),
+});
+
+const foundLeg = converted(sharedLeg, (shared): Omit<FoundLeg, 'head'> => {
+  const { fullIdentity: _, ...found } = shared;
+  return { ...found, identity: identityIn(shared) };
 });
 
 /** Where the path of a leg leads, and the loop device that covers it. */

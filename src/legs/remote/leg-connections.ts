@@ -20,7 +20,7 @@ import {
   SERVER_SILENCE_SHOWN_MS,
   TCP_SILENCE_MS_MAX,
 } from '../../core/time-limits.ts';
-import { compareMedia, isWrittenByOthers } from '../../engine/identity/judge-leg.ts';
+import { compareMedia, type FoundLeg, isWrittenByOthers } from '../../engine/identity/judge-leg.ts';
 import type { Done } from '../../io/backend.ts';
 import type { LegTraits } from '../../io/copy/copy-access.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
@@ -90,6 +90,9 @@ interface Pending {
   readonly done: Done;
 }
 
+/** The last absence of a served disk that was judged; see `FoundLeg`. */
+export type Admitted = Pick<FoundLeg, 'absence'>;
+
 /** Why a server that answers is not used. */
 export type ServerObjection = ServerRefusal['refusal'] | 'shortened';
 
@@ -121,6 +124,8 @@ export class LegConnections {
   #isClosed = false;
   /** Identifies the data that the server has; null before the first attachment. */
   #data: string | null;
+  #admitted: Admitted | null;
+  #unadmitted: Admitted | null = null;
   #problem: string | null = null;
   #refusal: ServerObjection | null = null;
   #outage: Outage | null = null;
@@ -139,6 +144,7 @@ export class LegConnections {
     this.#device = device;
     this.#owner = device.identity.owner ?? null;
     this.#data = device.identity.data ?? null;
+    this.#admitted = { absence: device.identity.arrival?.absence };
     this.silence = new SilenceWatch(this.uri.address, this.#owner === null);
     this.#traits = { isRemote: true, hasDigests: this.#owner !== null, space: undefined };
     this.#io = io;
@@ -154,6 +160,21 @@ export class LegConnections {
   /** Identifies the data that the server had when the leg was last attached. */
   get data(): string | null {
     return this.#data;
+  }
+
+  /** What the server has reported, if it has the leg again, and only waits for `admit`. */
+  get unadmitted(): Admitted | null {
+    return this.#unadmitted;
+  }
+
+  /**
+   * Only the store knows the other legs, so it decides whether a leg is attached that others may have
+   * written. Null: the leg is a witness, and is not attached whatever its server reports.
+   */
+  admit(admitted: Admitted | null): void {
+    this.#admitted = admitted;
+    this.#unadmitted = null;
+    if (admitted === null && this.isAttached) this.#connections[0]?.close();
   }
 
   get isAttached(): boolean {
@@ -301,6 +322,7 @@ export class LegConnections {
           'the server has another file, or its data was changed by others',
         );
       }
+      if (content !== null) this.#refuseUnadmitted(content);
       attempt.signal.throwIfAborted();
       this.#connected(place, opened, content);
     } catch (error) {
@@ -322,7 +344,18 @@ export class LegConnections {
     return isSame && (wasWritten || !isWrittenByOthers(found));
   }
 
+  #refuseUnadmitted({ found }: LegContent): void {
+    const absence = found?.absence;
+    const isAdmitted =
+      this.#admitted !== null && (absence === undefined || absence === this.#admitted.absence);
+    this.#unadmitted = isAdmitted ? null : { absence };
+    if (isAdmitted) return;
+    const facts = { outage: 'away', isUnadmitted: true };
+    throw new MirrorError('NBD_CLIENT_FAILED', aboutNbd('its disk was away'), facts);
+  }
+
   #noteFailure(error: Error): void {
+    if (!(error instanceof MirrorError && 'isUnadmitted' in error.facts)) this.#unadmitted = null;
     this.#problem = describeClientError(error);
     this.#refusal = refusalIn(error);
     // A server that has ended cannot repeat what it has said.

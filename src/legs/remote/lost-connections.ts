@@ -19,7 +19,12 @@ import {
 import type { LegIndex } from '../../core/units.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { TimedBackend } from '../../io/timed-backend.ts';
-import { LegConnections, type RemoteIo, type RemoteLegStatus } from './leg-connections.ts';
+import {
+  type Admitted,
+  LegConnections,
+  type RemoteIo,
+  type RemoteLegStatus,
+} from './leg-connections.ts';
 
 interface Entry {
   readonly leg: LegConnections;
@@ -198,6 +203,16 @@ export class RemoteLegs {
   /** See `LegConnections.data`; null also for a local leg. */
   dataOf(leg: LegIndex): string | null {
     return this.#entryOf(leg)?.leg.data ?? null;
+  }
+
+  /** See `LegConnections.unadmitted`; null also for a local leg. */
+  unadmittedOf(leg: LegIndex): Admitted | null {
+    return this.#entryOf(leg)?.leg.unadmitted ?? null;
+  }
+
+  /** See `LegConnections.admit`. */
+  admit(fd: number, admitted: Admitted | null): void {
+    this.#entries.get(fd)?.leg.admit(admitted);
   }
 
   /**

@@ -95,6 +95,10 @@ export class HeldRemoteLeg implements HeldLeg {
     return this.hasStamp ? (identity.medium ?? null) : foreignIdentity(uri, sizeBytes);
   }
 
+  arrival(): Pick<FoundLeg, 'connection' | 'absence'> {
+    return this.#device.identity.arrival ?? {};
+  }
+
   contentMark(): null {
     return null;
   }
@@ -160,7 +164,7 @@ const AWAIT_RELEASE = { everyMs: 100, pausesMsMax: 1_000 };
 
 /** What the engine worker needs to connect a leg; see `DeviceIdentity`. */
 export interface Admission
-  extends Pick<DeviceIdentity, 'owner' | 'data' | 'medium' | 'wasWritten'> {
+  extends Pick<DeviceIdentity, 'owner' | 'data' | 'medium' | 'wasWritten' | 'arrival'> {
   readonly sizeBytes: number;
   /** Absent: the server does not report it. */
   readonly sectorBytes?: number | undefined;
@@ -190,6 +194,7 @@ export async function askForAdmission(request: DeviceRequest): Promise<Admission
     owner: report === null ? null : OWNER,
     medium: report?.found.identity ?? null,
     wasWritten: report !== null && isWrittenByOthers(report.found),
+    arrival: { connection: report?.found.connection, absence: report?.found.absence },
   };
 }
 

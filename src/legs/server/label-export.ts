@@ -34,8 +34,10 @@ interface LabelHost {
   readLayouts(): Promise<readonly DataLayout[]>;
   /** False if the leg cannot be that one. */
   adopt(id: string): boolean;
-  /** A mirror writes this label; null: it erases it. */
-  noteLabel(label: LegLabel | null): void;
+  /** A mirror is about to write this label. */
+  offerLabel(label: LegLabel): void;
+  /** A mirror has sent this label; null: it has erased it. `isWritten` false: the leg has no place for one. */
+  noteLabel(label: LegLabel | null, isWritten: boolean): void;
 }
 
 export class LabelExport implements NbdExport {
@@ -109,15 +111,16 @@ export class LabelExport implements NbdExport {
     try {
       if (label === '') {
         await eraseLabel(this.#range);
-        this.#host.noteLabel(null);
+        this.#host.noteLabel(null, true);
         return 'ok';
       }
       if (label.startsWith(ADOPT))
         return this.#host.adopt(label.slice(ADOPT.length)) ? 'ok' : 'ioError';
       const decoded = decodeLabel(label);
       if (decoded instanceof JsonFault) return 'ioError';
+      this.#host.offerLabel(decoded);
       const isWritten = await writeLabel(this.#range, label);
-      this.#host.noteLabel(decoded);
+      this.#host.noteLabel(decoded, isWritten);
       return isWritten ? 'ok' : 'noSpace';
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === undefined) throw error;

@@ -19,9 +19,11 @@ import {
   SHUTDOWN_NOTICE_MS_MAX,
 } from '../../core/time-limits.ts';
 import { type ByteCount, byteCount, legIndex } from '../../core/units.ts';
+import { findCacheLoss } from '../../engine/identity/cache-loss.ts';
 import {
   compareMedia,
   type FoundLeg,
+  isSameIdentity,
   startOf,
   UNRECOGNIZABLE,
 } from '../../engine/identity/judge-leg.ts';
@@ -53,7 +55,8 @@ import type { ExportRefusal } from '../../nbd/protocol/handshake.ts';
 import { REQUEST_DEFAULTS } from '../../nbd/server/nbd-export.ts';
 import { type ListenAddress, NbdListener } from '../../nbd/server/nbd-listener.ts';
 import { encodeLabel, type LegLabel } from '../../schema/leg-label.ts';
-import { hasFlag, withHead } from '../../schema/stamp-notes.ts';
+import { shareIdentity } from '../../schema/medium.ts';
+import { flushedHead, withFlag, withHead } from '../../schema/stamp-notes.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readServedLeg, type ServedLeg, writeServedLeg } from '../../state-dir/served-leg-file.ts';
 import { type DataPath, openDataPath } from '../data-path.ts';
@@ -64,7 +67,7 @@ import { DataExport } from './data-export.ts';
 import { findReadError, hasUnreadableLabel } from './dead-disk.ts';
 import { LabelExport } from './label-export.ts';
 import { LegGuard, type SeenLog } from './run-node-fencing.ts';
-import { type DiskReturn, type KnownLabel, ServedDisk } from './served-disk.ts';
+import { type DiskReturn, type KnownLabels, ServedDisk } from './served-disk.ts';
 import { keyOf, ServedLegWatch } from './served-leg-watch.ts';
 
 export interface LegServerOptions {
@@ -110,7 +113,7 @@ export class LegServer {
   /** A node that was refused asks again each second, and reading the content takes long. */
   #stranger: { readonly life: string; readonly kind: 'blank' | 'foreign' } | null = null;
   /** By this its disk is found when it returns. */
-  #label: KnownLabel | null = null;
+  #labels: KnownLabels = { written: null, offered: null };
 
   /**
    * Throws the errors of `openDevices`, a `FileError` or STATE_WRITE_FAILED. Tests replace the
@@ -125,7 +128,7 @@ export class LegServer {
     const before = readServedLeg(paths, name);
     const next = nextState(before, bootId, device, sizeBytes);
     this.sizeBytes = next.sizeBytes;
-    const isSameMedium = before?.identity === next.identity;
+    const isSameMedium = before !== null && isSameIdentity(before.identity, next.identity);
     this.#state = isSameMedium ? { ...next, otherUse: this.#findOtherUse(before, next) } : next;
     writeServedLeg(paths, name, this.#state);
     this.#dataPath = openPath({ backend: 'auto', direct });
@@ -151,9 +154,12 @@ export class LegServer {
       readLayouts: async () =>
         (await deviceAnswers(this.#device)) ? await new LocalLeg(this.#range).readLayouts() : [],
       adopt: (id) => this.#adopt(id),
-      noteLabel: (label) => {
+      offerLabel: (offered) => {
+        this.#labels = { ...this.#labels, offered };
+      },
+      noteLabel: (label, isWritten) => {
         this.#watch.noteLabel(label);
-        this.#label = label;
+        this.#labels = { written: isWritten ? label : this.#labels.written, offered: null };
       },
     });
     this.#exports = new LegExports(data, labels, (owner) => {
@@ -169,7 +175,8 @@ export class LegServer {
   }
 
   #followDisk(backend: Backend): ServedDisk {
-    this.#label = unlessFailing(() => recognizeDevice(this.#range)).label;
+    const { label } = unlessFailing(() => recognizeDevice(this.#range));
+    this.#labels = { written: label, offered: null };
     const parts = {
       device: this.#device,
       sizeBytes: this.sizeBytes,
@@ -177,10 +184,11 @@ export class LegServer {
       path: this.#dataPath,
     };
     return new ServedDisk(parts, {
-      label: () => this.#label,
+      labels: () => this.#labels,
       lostCache: () => this.#beginIncarnation(),
       left: ({ stamp }) => {
-        this.#record({ ...this.#state, stamp });
+        // Only another server reads it, which cannot know for how long the disk was away.
+        this.#record({ ...this.#state, stamp: withFlag(stamp, 'unwatched') });
         // Mirrors connect again, and learn why they are refused.
         this.#exports.cutOffOthers(() => false);
         this.onProblem(`${this.#device.path} is away; it is served again when it returns`);
@@ -189,13 +197,17 @@ export class LegServer {
     });
   }
 
-  #handleReturn({ device, identity, lacks }: DiskReturn): void {
+  #handleReturn({ device, found, data, hasLostWrites }: DiskReturn): void {
     this.onUpkeep(`${this.#device.path} is back as ${device.path}`);
     this.#device = device;
     this.#watch.device = device;
-    if (lacks === 'unknown') this.#watch.distrust({ by: 'another computer', isSure: true });
-    if (lacks === 'unflushed writes') this.#beginIncarnation();
-    this.#record({ ...this.#state, identity, stamp: null });
+    this.#labels = { written: found.label, offered: null };
+    if (data === 'changed') this.#watch.distrust({ by: 'another computer', isSure: true });
+    else if (data === 'unknown') this.#becomeData(randomUUID(), null);
+    else if (hasLostWrites) this.#beginIncarnation();
+    const { identity, connection } = found;
+    const absence = data === 'unwatched' ? randomUUID() : this.#state.absence;
+    this.#record({ ...this.#state, identity, connection, absence, stamp: null });
   }
 
   /** Loads gRPC only for a server that uses it. */
@@ -304,7 +316,7 @@ export class LegServer {
       () => false,
     );
     const head = (await within(LABEL_MS_MAX, () => flush)) ? readHead(this.#range) : undefined;
-    return head === undefined ? stamp : withHead(stamp, head);
+    return head === undefined ? stamp : withHead(stamp, flushedHead(head));
   }
 
   /** A write that ends after the stamp was taken would look like that of another program. */
@@ -337,11 +349,12 @@ export class LegServer {
    * write, which a later process would not learn of.
    */
   async #writeLabel(label: LegLabel): Promise<boolean> {
+    this.#labels = { ...this.#labels, offered: label };
     const isWritten = await writeLabel(this.#range, encodeLabel(label)).catch(() => null);
     // The disk may be about to leave. Then its writes are repeated when it returns.
     if (isWritten === null && !this.#hasLabelFailed) await this.#disk?.settle();
     if (this.#disk?.isAway) return false;
-    if (isWritten) this.#label = label;
+    if (isWritten) this.#labels = { written: label, offered: null };
     // Each incarnation begins with a label, so a label that fails again begins no further one.
     if (isWritten === null && !this.#hasLabelFailed) this.#beginIncarnation();
     this.#hasLabelFailed = isWritten === null;
@@ -384,7 +397,16 @@ export class LegServer {
     const { path } = this.#device;
     const otherUse = this.#guard === null ? this.#watch.otherUse : undefined;
     const noticed = otherUse?.by === OTHER_PROGRAM ? { wasChanged: true } : { otherUse };
-    const found = { ...this.#examine(), ...noticed, mayHaveLostCache: !this.#data.hasWritten };
+    const examined = this.#examine();
+    const found = {
+      ...examined,
+      ...noticed,
+      ...shareIdentity(examined.identity),
+      mayHaveLostCache: !this.#data.hasWritten,
+      connection: examined.connection ?? { boot: this.#state.bootId, sequence: null },
+      // A shared log has no way to compare the legs for it.
+      absence: this.#guard === null ? this.#state.absence : undefined,
+    };
     // Reading it would delay the requests of a client.
     const content: DeviceContent =
       owner === null
@@ -465,14 +487,16 @@ function nextState(
   const examined = unlessFailing(() => recognizeWithHead(range));
   const found = { ...examined, identity, stamp: stampOf(range) };
   const continuity = judgeServedData(before, found, sizeBytes);
-  const now = { schema: 1, stamp: null, bootId, identity, ...served } as const;
+  const { connection } = found;
+  const now = { schema: 1, stamp: null, bootId, identity, connection, ...served } as const;
   const other = { ...now, id: randomUUID(), life: randomUUID() };
   if (before === null || continuity === 'unknown') return { ...other, owner: null };
   const { seen } = before;
   if (continuity === 'changed') return { ...other, ...(seen && { seen }), owner: OTHER_PROGRAM };
-  const hasLostCache = before.bootId !== bootId || hasFlag(before.stamp, 'unflushed');
-  const isCached = continuity === 'same' && !hasLostCache;
-  return { ...before, ...now, life: isCached ? before.life : randomUUID() };
+  const hasLostCache = before.bootId !== bootId || findCacheLoss(before, found) !== null;
+  const isCached = continuity !== 'labelled' && !hasLostCache;
+  const absence = continuity === 'unwatched' ? randomUUID() : before.absence;
+  return { ...before, ...now, absence, life: isCached ? before.life : randomUUID() };
 }
 
 /** A disk whose label cannot be read proves nothing. */

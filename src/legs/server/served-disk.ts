@@ -6,16 +6,25 @@
 
 import fs from 'node:fs';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
-import { DISK_AWAY_MS_MAX, DISK_DOUBT_MS, LEG_WATCH_EVERY_MS } from '../../core/time-limits.ts';
+import {
+  DISK_AWAY_MS_MAX,
+  DISK_DOUBT_MS,
+  DISK_UNWATCHED_MS,
+  LEG_WATCH_EVERY_MS,
+} from '../../core/time-limits.ts';
 import { byteCount, legIndex } from '../../core/units.ts';
-import { compareMedia, type FoundLeg } from '../../engine/identity/judge-leg.ts';
+import type { FoundLeg } from '../../engine/identity/judge-leg.ts';
+import {
+  type Continuity,
+  type DepartedDisk,
+  judgeServedReturn,
+} from '../../engine/identity/judge-served-data.ts';
 import type { Backend } from '../../io/backend.ts';
 import { legIdentity } from '../../io/identity/leg-identity.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
 import { type Departure, RemovableDisk } from '../../io/removable/removable-disk.ts';
 import { every, pollUntil } from '../../io/timers.ts';
-import type { LegLabel } from '../../schema/leg-label.ts';
-import { compareHeads } from '../../schema/stamp-notes.ts';
+import { withFlag } from '../../schema/stamp-notes.ts';
 import type { DataPath } from '../data-path.ts';
 import { DiskSearch } from '../identity/renamed-disks.ts';
 import { ReturnPauses } from '../identity/return-pauses.ts';
@@ -26,9 +35,10 @@ const TICK_MS = 100;
 export interface DiskReturn {
   /** It has the descriptor of the previous one. */
   readonly device: OpenDevice;
-  readonly identity: string | null;
-  /** What the disk lacks of the data that it had accepted. */
-  readonly lacks: 'nothing' | 'unflushed writes' | 'unknown';
+  readonly found: FoundLeg;
+  readonly data: Exclude<Continuity, 'labelled'>;
+  /** It lacks unflushed writes that it had accepted. */
+  readonly hasLostWrites: boolean;
 }
 
 interface ServedDiskParts {
@@ -38,11 +48,10 @@ interface ServedDiskParts {
   readonly path: DataPath;
 }
 
-export type KnownLabel = Pick<LegLabel, 'leg' | 'generation'>;
+export type KnownLabels = Pick<DepartedDisk, 'written' | 'offered'>;
 
 interface ServedDiskHost {
-  /** What the label of the disk says at least; null: it has none. */
-  label(): KnownLabel | null;
+  labels(): KnownLabels;
   lostCache(): void;
   left(departure: Departure): void;
   /** Called before requests continue. */
@@ -131,7 +140,7 @@ export class ServedDisk {
       identity: this.#identity,
       sizeBytes: range.lengthBytes,
     };
-    const plugged = await this.#search.find(wanted, (found) => this.#isOwnDisk(found));
+    const plugged = await this.#search.find(wanted, (found) => this.#judge(found) !== null);
     if (plugged === null || this.#isClosed) return;
     const request = { role: 'leg', path: plugged.path, access: 'write', ...range } as const;
     const opened = attempt(() => openDevices([request]));
@@ -140,41 +149,34 @@ export class ServedDisk {
     // Until the disk was locked, another one could get its name.
     const found = await heldLeg(device, range).recognize().catch(expected);
     const fits = device.blockBytes === this.#device.blockBytes;
-    if (fits && !(found instanceof MirrorError) && this.#isOwnDisk(found))
-      this.#putBack(device, found);
+    if (fits && !(found instanceof MirrorError)) this.#putBack(device, found);
     closeDevices([device]);
   }
 
-  /** Null: it is not known. An older copy may have the same head, as with LUKS. */
-  #isUnchanged({ head, label }: FoundLeg): boolean | null {
-    if ((label?.generation ?? 0) < (this.#host.label()?.generation ?? 0)) return false;
-    const heads = compareHeads(this.#disk.departure?.stamp ?? null, head);
-    return heads === 'unknown' ? null : heads === 'same';
-  }
-
-  /** A clone has the label, too, and an enclosure keeps its number with another disk in it. */
-  #isOwnDisk(found: FoundLeg): boolean {
-    const [label, isSame] = [this.#host.label(), this.#isUnchanged(found) === true];
-    const hasIdentity = compareMedia(this.#identity, found.identity) === 'same';
-    if (label === null) return hasIdentity && found.label === null && isSame;
-    return found.label?.leg === label.leg && (hasIdentity || isSame);
+  #judge(found: FoundLeg): DiskReturn['data'] | null {
+    const { departure, since } = this.#disk;
+    const left = departure?.stamp ?? null;
+    const isUnwatched = performance.now() - since >= DISK_UNWATCHED_MS;
+    const stamp = isUnwatched ? withFlag(left, 'unwatched') : left;
+    return judgeServedReturn({ ...this.#host.labels(), identity: this.#identity, stamp }, found);
   }
 
   #putBack(opened: OpenDevice, found: FoundLeg): void {
-    const isChanged = this.#isUnchanged(found) === false;
+    const data = this.#judge(found);
+    if (data === null) return;
     const { fd, sideFlushes, diskLock } = this.#device;
-    // The writes that wait would damage what the other computer has written.
-    if (isChanged) this.#disk.discardWrites();
+    // The writes that wait would damage what another computer has written, or the disk of another leg.
+    if (data === 'changed' || data === 'unknown') this.#disk.discardWrites();
     this.#disk.putBack(opened.fd, (lacks) => {
       this.#device = { ...opened, fd, sideFlushes, diskLock };
       this.#identity = found.identity;
       this.#search = null;
       this.#pauses.noteReturn(performance.now());
-      const lost = lacks === 'nothing' ? lacks : 'unflushed writes';
       this.#host.returned({
         device: this.#device,
-        identity: found.identity,
-        lacks: isChanged ? 'unknown' : lost,
+        found,
+        data,
+        hasLostWrites: lacks !== 'nothing',
       });
     });
   }

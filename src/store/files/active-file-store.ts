@@ -9,7 +9,7 @@ import {
   MISSING_SERVER_RETRY_MS,
 } from '../../core/time-limits.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
-import type { ActiveStore, StoreHost } from '../../daemon/active-store.ts';
+import type { AbsentJudgement, ActiveStore, StoreHost } from '../../daemon/active-store.ts';
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import type { ChangePlan, ChangeRequest } from '../../daemon/control/protocol/change-plan.ts';
 import type { RegionFacts } from '../../daemon/control/protocol/region-facts.ts';
@@ -19,7 +19,7 @@ import type { ChangesStart, SumsStart } from '../../daemon/worker/worker-message
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
-import { judgeLeg, type LegJudgement } from '../../engine/identity/judge-leg.ts';
+import { judgeLeg } from '../../engine/identity/judge-leg.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { every, sleep } from '../../io/timers.ts';
 import type { LegFacts } from '../../legs/leg.ts';
@@ -32,8 +32,9 @@ import { readDefinition, writeDefinition } from '../../state-dir/definition-file
 import { type BackupFile, TroubleFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { recordDamage } from '../../state-dir/state-file.ts';
-import { NOTHING_TO_ADD, type StoreStatus } from '../../status/observation.ts';
+import { type EngineSnapshot, NOTHING_TO_ADD, type StoreStatus } from '../../status/observation.ts';
 import { ActiveChanges } from './change-active.ts';
+import { judgeReturn } from './judge-return.ts';
 import { ReturningDisks } from './returning-disks.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
 
@@ -197,9 +198,16 @@ export class ActiveFileStore implements ActiveStore {
     if (event === 'log-reattached') this.#files.isLogWritten = true;
   }
 
-  async judgeLeg(leg: number, { found }: LegFacts): Promise<LegJudgement | null> {
+  async judgeLeg(
+    leg: number,
+    { found }: LegFacts,
+    snapshot: EngineSnapshot,
+  ): Promise<AbsentJudgement | null> {
+    if (found === null) return null;
     const { stateFile } = this.#files;
-    return found && judgeLeg(stateFile, stateFile.legs[leg] ?? null, found);
+    const verdict = judgeLeg(stateFile, stateFile.legs[leg] ?? null, found);
+    const { service } = judgeReturn(this.#files, snapshot, leg, { found, verdict });
+    return { ...verdict, service };
   }
 
   async readStatus(): Promise<StoreStatus> {

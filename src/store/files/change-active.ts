@@ -22,6 +22,7 @@ import {
 } from '../../engine/changes/change-rules.ts';
 import { disputedBytes } from '../../engine/changes/last-copy.ts';
 import { IS_COPY, isProved, judgeLeg, type LegJudgement } from '../../engine/identity/judge-leg.ts';
+import { isServing, type Service } from '../../engine/identity/may-serve.ts';
 import { identityAt } from '../../io/identity/device-identity.ts';
 import { createImage } from '../../io/open/create-files.ts';
 import { isLockedElsewhere } from '../../io/open/file-locks.ts';
@@ -36,6 +37,7 @@ import { counterOf } from '../../schema/status/engine-counters.ts';
 import { growFiles } from '../grow-devices.ts';
 import { estimateFromMap, isCompleteCopy, type PlannedChange, planChange } from '../plan-change.ts';
 import { openNextDevices } from './devices-after-change.ts';
+import { judgeReturn, recordDoubt } from './judge-return.ts';
 import { TableReloader } from './reload-table.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
 import { withinSummedPages } from './sums-file.ts';
@@ -47,8 +49,8 @@ interface ReturningLeg {
   readonly isBlank: boolean | null;
   /** It is not proved, but has the label of the leg, so most of its blocks are right. */
   readonly isCopy?: boolean;
-  /** It is the leg's own disk, and is compared only because of its absence. */
-  readonly wasUnwatched?: boolean;
+  /** Absent: it was not judged, or others have written it. */
+  readonly service?: Service;
 }
 
 export class ActiveChanges {
@@ -175,7 +177,7 @@ export class ActiveChanges {
       if (!isAbsent()) return;
       const change = { change: 'clearLeg', leg: { path, offsetBytes }, isBlank: false } as const;
       const returning = await this.#findReturning(change);
-      if (returning?.isBlank !== false && returning?.wasUnwatched !== true) return;
+      if (!isServing(returning?.service) && returning?.service !== 'is-repaired') return;
       // Unlike `leg clear`, this releases no leg that is held.
       await this.#planAndApply({ change, growLegs: false }, returning, false, (state) => state);
     });
@@ -300,7 +302,11 @@ export class ActiveChanges {
     } else if (change.change === 'reattachLog' && !hasOtherDevice) {
       if (!(await this.#host.reattachLog())) throw await this.#reloader.logNotWritten();
     } else {
-      const suspended = await this.#reloader.change(planned, adjust, returning?.isCopy);
+      const isInDoubt = returning?.service === 'serves-in-doubt' && 'leg' in change;
+      const record = isInDoubt
+        ? () => recordDoubt(this.#files, this.#host, findLegIndex(definition, change.leg))
+        : undefined;
+      const suspended = await this.#reloader.change(planned, adjust, returning?.isCopy, record);
       return { ...plan, isCompleteCopy: isCompleteCopy(definition, change, suspended) };
     }
     return plan;
@@ -314,8 +320,8 @@ export class ActiveChanges {
     const leg = findLegIndex(definition, change.leg);
     const device = devices[leg] as OpenDevice;
     await this.#host.refuseExposed(leg);
-    const { legs } = await this.#host.snapshot();
-    const { connection, servedData = null, writtenBy = null } = legs[leg] ?? {};
+    const snapshot = await this.#host.snapshot();
+    const { connection, servedData = null, writtenBy = null } = snapshot.legs[leg] ?? {};
     if (writtenBy !== null) return { leg: place, isBlank: true };
     const isOpen = !missing.has(leg);
     const isThere = connection?.connected !== false && (await isOpenAt(device, place.path));
@@ -330,12 +336,10 @@ export class ActiveChanges {
     const { stateFile } = this.#files;
     const judged = judgeLeg(stateFile, stateFile.legs[leg] ?? null, facts.found);
     const verdict = doubtSnapshot(judged, this.#files.table, leg, place.path);
-    return {
-      leg: place,
-      isBlank: isWritten || !isProved(verdict),
-      isCopy: verdict.kind === 'unproved',
-      wasUnwatched: verdict.evidence === 'absence',
-    };
+    const isCopy = verdict.kind === 'unproved';
+    if (isWritten) return { leg: place, isBlank: true, isCopy };
+    const { service } = judgeReturn(this.#files, snapshot, leg, { found: facts.found, verdict });
+    return { leg: place, isBlank: !isServing(service), isCopy, service };
   }
 
   /**

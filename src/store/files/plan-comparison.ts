@@ -1,7 +1,8 @@
 /**
- * What the state directory cannot tell after a crash is compared, as after an `import`:
+ * What the state directory cannot tell is compared, as after an `import`:
  *
  *   the log may be an older copy    the regions that it calls clean, because they may have been written
+ *   no complete leg is proved       the same, because another computer may have written any leg
  *   the checksums are lost          the marked regions, because no sum shows a rotten primary
  */
 import {
@@ -35,6 +36,10 @@ export function planComparison(
       note: `${name}: the log may be an older copy, so the legs are compared`,
     },
     {
+      ranges: plan.inDoubt ? findClean(input, plan) : NO_BYTES,
+      note: `${name}: another computer may have written to a disk while it was away, so the legs are compared`,
+    },
+    {
       ranges: hasLostSums ? findUnproved(input, plan) : NO_BYTES,
       note: `${name}: no checksum shows which leg is right, so the regions of the crash are compared instead of copied`,
     },
@@ -54,6 +59,12 @@ export function planComparison(
 function findUnlogged(input: PlanInput, plan: ActivationPlan): ByteRanges {
   if (!isLogRestored(input) || plan.syncIntent === 'sync') return NO_BYTES;
   return withoutBytes(wholeOf(input.definition), joinRanges([...markedRanges(plan)]));
+}
+
+/** Marked regions recover as usual. A core log would have the whole mirror copied from one leg. */
+function findClean({ definition }: PlanInput, plan: ActivationPlan): ByteRanges {
+  const marked = plan.area === null ? NO_BYTES : joinRanges([...markedRanges(plan)]);
+  return withoutBytes(wholeOf(definition), marked);
 }
 
 /** Where tentative sums would have decided between the primary and a leg that has missed no write. */

@@ -11,7 +11,7 @@ import { step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
-import { createTable } from '../../daemon/active-table.ts';
+import { type ActiveTable, createTable } from '../../daemon/active-table.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { hasOwnLabel, planActivation } from '../../engine/activation/activation-plan.ts';
@@ -19,8 +19,10 @@ import { createStateFile } from '../../engine/activation/record-order.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import { lineAtActivation } from '../../engine/changes/last-backup.ts';
 import { type Answer, findLastCopies, recordedCopies } from '../../engine/changes/last-copy.ts';
+import { findCacheLoss } from '../../engine/identity/cache-loss.ts';
 import type { FoundLeg } from '../../engine/identity/judge-leg.ts';
 import { recordLostData } from '../../engine/identity/recognize-legs.ts';
+import { UNCOMPARED } from '../../engine/trust/sync-map.ts';
 import { isSilent } from '../../io/identity/device-identity.ts';
 import { CHECK_PATH, closeDevices, type OpenDevice } from '../../io/open/open-device.ts';
 import {
@@ -41,7 +43,6 @@ import { prepareTakeOver } from '../../legs/sources/take-over.ts';
 import { type MirrorDefinition, withLegOnline } from '../../schema/definition.ts';
 import { nameActivation } from '../../schema/lineage.ts';
 import { describePartial } from '../../schema/partial-leg.ts';
-import { hasFlag } from '../../schema/stamp-notes.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
@@ -93,7 +94,7 @@ export async function prepareActivation(
     const found = await admitTouchedLegs(request, completed, available, mayWrite);
     const { input, plan, losses } = await planUsable(request, found, available, isReadOnly);
     refuseWithoutSource(input, plan, missing, request.degraded);
-    const clients = new KnownClients(request.paths, definition, isReadOnly, gapOf(input));
+    const clients = new KnownClients(request.paths, definition, isReadOnly, gapOf(input, plan));
     const kept = createSideFiles(request, isReadOnly);
     const { sums, changes } = kept;
     sums.plan(input, plan);
@@ -114,7 +115,7 @@ export async function prepareActivation(
         comparison?.store();
         const backups = new BackupFile(request.paths, request.name, isReadOnly);
         carryLine(backups, input);
-        const table = createTable({ definition, devices, missing });
+        const table = createFirstTable({ definition, devices, missing }, plan, isReadOnly);
         const activation = nameActivation(new Date().toISOString(), randomUUID());
         const planned = createStateFile(definition, plan, input.found, randomUUID, activation);
         const stateFile = distrustLeftOut(planned, missing);
@@ -138,6 +139,17 @@ export async function prepareActivation(
   }
 }
 
+function createFirstTable(
+  parts: Parameters<typeof createTable>[0],
+  { inDoubt }: ActivationPlan,
+  isReadOnly: boolean,
+): ActiveTable {
+  const table = createTable(parts);
+  // Nothing is stored or compared, but reads must not alternate between legs that may differ.
+  if (isReadOnly && inDoubt) table.view.differing.fill(UNCOMPARED);
+  return table;
+}
+
 /** A break is stored before the state file forgets its cause. */
 function carryLine(file: BackupFile, { source, definition }: PlanInput): void {
   const options = { hasSource: source !== null, acceptsLog: definition.logIntent === 'accept' };
@@ -145,12 +157,17 @@ function carryLine(file: BackupFile, { source, definition }: PlanInput): void {
 }
 
 /** Whether the data differs from what clients that have waited for this activation have written. */
-function gapOf({ source, definition, stateFile }: PlanInput): 'written' | 'unwritten' {
+function gapOf(input: PlanInput, plan: ActivationPlan): 'written' | 'unwritten' {
+  const { source, definition, found } = input;
   // Legs that were written while the mirror was inactive are refused without one of these options.
   if (source !== null || definition.logIntent === 'accept') return 'written';
+  const record = plan.stateFile?.legs[plan.primary];
+  const loss = record ? findCacheLoss(record, found[plan.primary]) : null;
   // The last daemon has ended before it could repeat the writes that its last disk had lost.
-  const stamp = stateFile?.legs[stateFile.primary]?.stamp ?? null;
-  return hasFlag(stamp, 'unflushed') ? 'written' : 'unwritten';
+  if (loss === 'seen') return 'written';
+  // An unflushed write leaves its region marked, but a mirror with one leg ignores marks.
+  const mayHaveWrites = plan.copyRegions > 0 || definition.legs.length === 1;
+  return loss === 'replugged' && mayHaveWrites ? 'written' : 'unwritten';
 }
 
 function askLastCopies(

@@ -27,7 +27,7 @@ import { formatErrno } from '../../io/syscalls/io-error.ts';
 import { eraseLabels } from '../../legs/examine-legs.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { isSameLeg, type MirrorDefinition } from '../../schema/definition.ts';
-import { isUnfilled } from '../../schema/recorded-state.ts';
+import { isUnfilled, type LegRecord } from '../../schema/recorded-state.ts';
 import { withFlag } from '../../schema/stamp-notes.ts';
 import { matchLegs } from '../../state-dir/state-file.ts';
 import { nextStateFile, type PlannedChange } from '../plan-change.ts';
@@ -54,12 +54,13 @@ export class TableReloader {
 
   /**
    * Commits the change, and loads its table. Returns the state of the legs when no request was in
-   * flight and all had been flushed.
+   * flight and all had been flushed. `whileDrained` is called at that time.
    */
   async change(
     planned: PlannedChange,
     adjust: (syncState: LegSyncState) => LegSyncState,
     comparesCopies = false,
+    whileDrained?: () => Promise<void>,
   ): Promise<LegSyncState> {
     const { change } = planned;
     const host = this.#host;
@@ -73,6 +74,7 @@ export class TableReloader {
       // The primary may have changed since the plan.
       const definition = changeDefinition(before.definition, change, adjust(suspended));
       next = createNextTable(moved, definition, planned.devices);
+      await whileDrained?.();
       await this.#stampOfflineLegs(moved, next, suspended);
       if (change.change === 'resize') await this.#commitResize(moved, next, planned);
       else await this.#commit(moved, next, planned);
@@ -177,7 +179,7 @@ export class TableReloader {
     const load = { ...loadOf(before, next), comparesCopies, sums, changes };
     const { logWritten } = await host.reload(load, async (resumed) => {
       try {
-        await this.#recordResumed(next, resumed);
+        await this.#recordResumed(before, next, resumed);
       } catch (error) {
         // The files on disk are still valid: they claim more regions out of sync than there are.
         host.report(notice('changed', 'bad', expected(error).message));
@@ -187,6 +189,7 @@ export class TableReloader {
   }
 
   async #recordResumed(
+    before: ActiveTable,
     table: ActiveTable,
     { state, logWritten: isLogWritten, online }: Resumed,
   ): Promise<void> {
@@ -202,6 +205,7 @@ export class TableReloader {
         unfilled: isUnfilled(leg) || undefined,
         identity: this.#identityOf(table, index) ?? leg.identity,
         stamp: files.isAbsent(index, table) ? leg.stamp : null,
+        ...this.#arrivalOf(before, table, index),
       }));
       // The labels of all legs name the legs and the size, so all are written again.
       const generation = files.stateFile.generation + 1;
@@ -256,6 +260,13 @@ export class TableReloader {
       return identity === null ? leg : { ...leg, mayOverwrite: identity };
     });
     return { ...table.definition, legs };
+  }
+
+  /** Empty unless the leg was opened for `table`. */
+  #arrivalOf(before: ActiveTable, table: ActiveTable, leg: number): Partial<LegRecord> {
+    const wasOpen = before.devices.some(({ fd }) => fd === table.devices[leg]?.fd);
+    if (wasOpen || this.#files.isAbsent(leg, table)) return {};
+    return { ...this.#files.heldLeg(leg, table).arrival(), isWitness: undefined };
   }
 
   /** Null for a leg that is absent. */

@@ -2,7 +2,7 @@
  * Takes back the disks of an active mirror that were unplugged, or absent at its activation, under
  * whatever name they return. It looks each second:
  *
- *   the leg                          its disk is found, and is as it has left
+ *   the leg                          its disk is found, and may serve (judge-return.ts)
  *   ──────────────────────────────── ───────────────────────────────────────────────────
  *   requests wait for it             takes the place of the old device, and they go on
  *   the mirror goes on without it    returns as after `leg clear`, and gets what it has missed
@@ -10,15 +10,19 @@
  *
  * In each case the definition follows the name of the disk, also if the disk was changed and stays out.
  * So the status, and its advice, are about the right device.
+ *
+ * A leg server finds its disk itself, but leaves a doubt about its data to this class.
  */
 
 import fs from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
 import { attempt, type MirrorError } from '../../core/errors.ts';
 import { DISK_UNWATCHED_MS, LEG_WATCH_EVERY_MS } from '../../core/time-limits.ts';
 import { legIndex } from '../../core/units.ts';
 import type { StoreHost } from '../../daemon/active-store.ts';
 import { renamedNotice } from '../../daemon/events/event-text.ts';
-import { type FoundLeg, isLegOf, isProved, judgeLeg } from '../../engine/identity/judge-leg.ts';
+import { type FoundLeg, isLegOf, judgeLeg } from '../../engine/identity/judge-leg.ts';
+import { claimOfServed, isServing } from '../../engine/identity/may-serve.ts';
 import { identityOf } from '../../io/identity/device-identity.ts';
 import { isGone } from '../../io/identity/disk.ts';
 import { DEVICE_ERRORS } from '../../io/open/dead-device.ts';
@@ -35,10 +39,18 @@ import { ReturnPauses } from '../../legs/identity/return-pauses.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { deviceRequests, returnsByItself } from '../../legs/open-legs.ts';
 import type { LegDefinition } from '../../schema/definition.ts';
+import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord } from '../../schema/recorded-state.ts';
-import { compareHeads, hasFlag, withFlag } from '../../schema/stamp-notes.ts';
+import { hasFlag, withFlag } from '../../schema/stamp-notes.ts';
 import type { EngineView } from '../../schema/status/engine-counters.ts';
 import type { ActiveChanges } from './change-active.ts';
+import {
+  hasSource,
+  judgeClaim,
+  judgeReturn,
+  type ReturnJudgement,
+  recordDoubt,
+} from './judge-return.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
 
 /** The stamp of a disk while the writes that it has lost are repeated. */
@@ -47,6 +59,21 @@ const REPEATING = withFlag(null, 'unflushed');
 interface Absence {
   readonly sinceMs: number;
   readonly search: DiskSearch;
+}
+
+interface Judged extends ReturnJudgement {
+  /** No other complete leg is at hand. */
+  readonly isNeeded: boolean;
+}
+
+/** The disk of an absent leg. */
+interface Candidate extends Judged {
+  readonly uuid: string;
+  readonly disk: PluggedDisk;
+  /** Requests wait for it. */
+  readonly isAwaited: boolean;
+  /** The pause for a disk that keeps leaving is over. */
+  readonly isDue: boolean;
 }
 
 export class ReturningDisks {
@@ -72,8 +99,21 @@ export class ReturningDisks {
   }
 
   async #lookAtAll(): Promise<void> {
-    const uuids = this.#files.stateFile.legs.filter(isOfDisk).map(({ uuid }) => uuid);
-    for (const uuid of uuids) await this.#lookAt(uuid);
+    const records = this.#files.stateFile.legs;
+    const uuids = records.filter(isOfDisk).map(({ uuid }) => uuid);
+    const candidates: Candidate[] = [];
+    for (const uuid of uuids) candidates.push(...(await this.#findDisk(uuid)));
+    // Those that are beyond doubt come first, so that they are the source for the others.
+    const rankOf = ({ service, uuid }: Candidate): number =>
+      2 * Number(service !== 'serves') + Number(!this.#isPrimary(uuid));
+    candidates.sort((one, other) => rankOf(one) - rankOf(other));
+    for (const candidate of candidates) await this.#receive(candidate);
+    for (const uuid of uuids) await this.#followPresent(uuid);
+    if (records.some(({ path }) => isNbdUri(path))) await this.#admitServers();
+  }
+
+  #isPrimary(uuid: string): boolean {
+    return this.#find(uuid)?.index === this.#files.stateFile.primary;
   }
 
   /** A change flushes the legs, so it may wait for a disk that only a further look puts back. */
@@ -96,15 +136,12 @@ export class ReturningDisks {
     };
   }
 
-  async #lookAt(uuid: string): Promise<void> {
+  async #followPresent(uuid: string): Promise<void> {
     const leg = this.#find(uuid);
-    if (leg === null) return;
-    if (leg.missing !== null || isGone(leg.device)) await this.#followAbsent(uuid);
-    const now = this.#find(uuid);
-    if (now === null || now.missing !== null || isGone(now.device)) return;
+    if (leg === null || leg.missing !== null || isGone(leg.device)) return;
     if (this.#absences.delete(uuid)) this.#pausesOf(uuid).noteReturn(performance.now());
-    if (now.record.stamp === REPEATING) await this.#endRepetition(uuid);
-    await this.#followOpen(uuid, now.device, now.place);
+    if (leg.record.stamp === REPEATING) await this.#endRepetition(uuid);
+    await this.#followOpen(uuid, leg.device, leg.place);
   }
 
   async #endRepetition(uuid: string): Promise<void> {
@@ -113,40 +150,115 @@ export class ReturningDisks {
     await this.#files.changeStamp(uuid, (stamp) => (stamp === REPEATING ? null : stamp));
   }
 
-  async #followAbsent(uuid: string): Promise<void> {
+  /** Empty unless the leg is absent, and its disk is plugged in. */
+  async #findDisk(uuid: string): Promise<Candidate[]> {
+    const leg = this.#find(uuid);
+    if (leg === null || (leg.missing === null && !isGone(leg.device))) return [];
     const absence = this.#absences.get(uuid) ?? {
       sinceMs: performance.now(),
       search: new DiskSearch(),
     };
     this.#absences.set(uuid, absence);
     const awayMs = performance.now() - absence.sinceMs;
-    const pauseMs = this.#pausesOf(uuid).after(absence.sinceMs);
+    const isDue = awayMs >= this.#pausesOf(uuid).after(absence.sinceMs);
     const state = await this.#recordAbsence(uuid, awayMs);
     const record = this.#find(uuid)?.record;
-    if (state === null || record === undefined) return;
+    if (state === null || record === undefined) return [];
     const { uuid: mirror, sizeBytes } = this.#files.table.definition;
-    const isLeg = (found: FoundLeg): boolean => isLegOf(mirror, record, found);
+    const isLeg = (found: FoundLeg): boolean =>
+      isLegOf(mirror, record, found) && !this.#isOtherLeg(uuid, found);
     const disk = await absence.search.find({ ...record, sizeBytes }, isLeg);
-    if (disk === null) return;
-    if (state === 'awaited' && this.#mayContinueOn(record, disk.found)) {
-      await this.#putBack(uuid, disk.path);
+    const judged = disk && (await this.#judge(uuid, disk.found));
+    if (disk === null || judged === null) return [];
+    return [{ uuid, disk, isAwaited: state === 'awaited', isDue, ...judged }];
+  }
+
+  /** Enclosures of one model may have one identity. */
+  #isOtherLeg(uuid: string, { connection }: FoundLeg): boolean {
+    const own = this.#find(uuid)?.record;
+    return this.#files.stateFile.legs.some((record, leg) => {
+      if (record.uuid === uuid || this.#files.isAbsent(leg, this.#files.table)) return false;
+      const isAlike = record.identity === own?.identity && record.offsetBytes === own.offsetBytes;
+      const isSameDisk = connection?.sequence === record.connection?.sequence;
+      return isAlike && connection?.sequence != null && isSameDisk;
+    });
+  }
+
+  async #judge(uuid: string, found: FoundLeg): Promise<Judged | null> {
+    const { table } = this.#files;
+    const snapshot = await this.#host.snapshot();
+    const leg = this.#find(uuid);
+    if (leg === null || table.view !== this.#files.table.view) return null;
+    const verdict = judgeLeg(this.#files.stateFile, leg.record, found);
+    const judged = judgeReturn(this.#files, snapshot, leg.index, { found, verdict });
+    return { ...judged, isNeeded: !hasSource(table, snapshot, leg.index) };
+  }
+
+  async #receive(candidate: Candidate): Promise<void> {
+    const { uuid, disk } = candidate;
+    if (this.#isOtherLeg(uuid, disk.found)) return;
+    // Another disk may have returned since.
+    const judged = candidate.service === 'serves' ? candidate : await this.#judge(uuid, disk.found);
+    if (judged === null) return;
+    const { service, isNeeded } = judged;
+    // Beside another leg, one in doubt is about to be given up, and returns with a change of the table.
+    const mayGoOn = service === 'serves' || (service === 'serves-in-doubt' && isNeeded);
+    if (candidate.isAwaited && mayGoOn) {
+      await this.#putBack(uuid, disk, judged);
       return;
     }
     await this.#rename(uuid, disk.path);
-    const isNeeded = this.#find(uuid)?.index === this.#files.stateFile.primary;
-    if (state === 'out' && (isNeeded || awayMs >= pauseMs)) await this.#takeBack(uuid, disk);
+    const isWelcome = isServing(service) || service === 'is-repaired';
+    const isDue = candidate.isDue || isNeeded;
+    if (!candidate.isAwaited && isWelcome && isDue) await this.#takeBack(uuid, disk.path);
   }
 
-  async #takeBack(uuid: string, disk: PluggedDisk): Promise<void> {
+  async #takeBack(uuid: string, path: string): Promise<void> {
     const leg = this.#find(uuid);
-    if (leg?.place.path !== disk.path || this.#files.isReadOnly) return;
+    if (leg?.place.path !== path || this.#files.isReadOnly) return;
     // The activation has left out what was under the old name, for a reason that may last.
-    const isLeftOut = leg.missing !== null && mayLast(leg.missing) && leg.device.path === disk.path;
-    const verdict = judgeLeg(this.#files.stateFile, leg.record, disk.found);
-    const isWelcome = isProved(verdict) || verdict.evidence === 'absence';
-    if (leg.place.offline || isLeftOut || !isWelcome) return;
+    const isLeftOut = leg.missing !== null && mayLast(leg.missing) && leg.device.path === path;
+    if (leg.place.offline || isLeftOut) return;
     const isAbsent = (): boolean => this.#find(uuid)?.device === leg.device;
     await this.#keepLooking(this.#changes.returnLeg(leg.place, isAbsent));
+  }
+
+  async #admitServers(): Promise<void> {
+    const uuids = this.#files.stateFile.legs.map(({ uuid }) => uuid);
+    const primaryFirst = uuids.toSorted(
+      (one, other) => Number(this.#isPrimary(other)) - Number(this.#isPrimary(one)),
+    );
+    for (const uuid of primaryFirst) await this.#admitServer(uuid);
+  }
+
+  /** The server has the same data as before, so the identity of the leg is proved. */
+  async #admitServer(uuid: string): Promise<void> {
+    const { table } = this.#files;
+    if (this.#find(uuid)?.device.kind !== 'remote') return;
+    const snapshot = await this.#host.snapshot();
+    const leg = this.#find(uuid);
+    if (leg === null || table.view !== this.#files.table.view) return;
+    const { unadmitted, isOffline } = snapshot.legs[leg.index] ?? {};
+    if (!unadmitted) return;
+    if (hasSource(table, snapshot, leg.index)) {
+      if (isOffline) await this.#takeBack(uuid, leg.place.path);
+      return;
+    }
+    const { absence } = unadmitted;
+    const service = judgeClaim(table, snapshot, leg.index, claimOfServed(leg.record, absence));
+    if (!isServing(service)) return;
+    await this.#recordDoubt(leg.index);
+    await this.#changeRecord(uuid, { absence, isWitness: undefined });
+    await this.#host.admitServer(leg.device.fd, unadmitted);
+  }
+
+  async #recordDoubt(leg: number): Promise<void> {
+    await recordDoubt(this.#files, this.#host, leg);
+    this.#outdatedView = this.#files.table.view;
+  }
+
+  #changeRecord(uuid: string, changed: Partial<LegRecord>): Promise<void> {
+    return this.#files.changeRecords((one) => (one.uuid === uuid ? { ...one, ...changed } : one));
   }
 
   /**
@@ -166,38 +278,33 @@ export class ReturningDisks {
     return disk?.isAwaited ? 'awaited' : 'out';
   }
 
-  /** No other leg is complete, so a doubt could not be settled by a comparison. */
-  #mayContinueOn(record: LegRecord, found: FoundLeg): boolean {
-    const { stateFile } = this.#files;
-    const verdict = judgeLeg(stateFile, record, found);
-    if (isProved(verdict)) return true;
-    if (verdict.isDoubtful !== true) return false;
-    const hasTwin = stateFile.legs.some(
-      ({ uuid, identity }) => uuid !== record.uuid && identity === record.identity,
-    );
-    return found.label !== null || (!hasTwin && compareHeads(record.stamp, found.head) === 'same');
-  }
-
-  async #putBack(uuid: string, path: string): Promise<void> {
+  async #putBack(uuid: string, disk: PluggedDisk, judged: Judged): Promise<void> {
     const leg = this.#find(uuid);
     if (leg === null) return;
     const { table, isReadOnly } = this.#files;
     const request = deviceRequests(table.definition, isReadOnly ? 'read' : 'write')[leg.index];
-    const opened = attempt(() => openDevices(request ? [{ ...request, path }] : []));
+    const opened = attempt(() => openDevices(request ? [{ ...request, path: disk.path }] : []));
     const [device] = opened.ok ? opened.value : [];
     if (device === undefined) return;
-    const { offsetBytes, stamp } = leg.record;
+    const { offsetBytes, stamp, connection, isWitness } = leg.record;
     try {
       // Another enclosure may have other sectors, for which the requests that wait are not aligned.
       if (device.blockBytes !== leg.device.blockBytes) return;
       // Until the disk was locked, another one could get its name, or a program could write to it.
       const range = { offsetBytes, lengthBytes: table.definition.sizeBytes };
-      if (!this.#mayContinueOn(leg.record, await heldLeg(device, range).recognize())) return;
-      // The first write would make the disk differ from its stamp, like one of another computer.
-      await this.#files.changeStamp(uuid, () => (hasFlag(stamp, 'unflushed') ? REPEATING : null));
-      await this.#host.putBack(leg.device.fd, device.fd);
+      const found = await heldLeg(device, range).recognize();
+      if (!isDeepStrictEqual(found, disk.found) || table.view !== this.#files.table.view) return;
+      if (judged.service === 'serves-in-doubt') await this.#recordDoubt(leg.index);
+      await this.#changeRecord(uuid, {
+        // The first write would make the disk differ from its stamp, like one of another computer.
+        stamp: hasFlag(stamp, 'unflushed') ? REPEATING : null,
+        connection: found.connection,
+        isWitness: undefined,
+      });
+      const lookalikes = judged.lookalikes.map((other) => (table.devices[other] as OpenDevice).fd);
+      await this.#host.putBack(leg.device.fd, device.fd, lookalikes);
       // The engine has given the disk up meanwhile.
-      if (isGone(leg.device)) await this.#files.changeStamp(uuid, () => stamp);
+      if (isGone(leg.device)) await this.#changeRecord(uuid, { stamp, connection, isWitness });
     } finally {
       closeDevices([device]);
     }

@@ -3,6 +3,7 @@
  * of engine/activation/record-order.ts. All methods are durable when they return.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { type LegIndex, legIndex } from '../../core/units.ts';
 import type { ActiveTable } from '../../daemon/active-table.ts';
@@ -26,7 +27,7 @@ import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/de
 import type { LegLabel } from '../../schema/leg-label.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { formatProtections } from '../../schema/settings/protections.ts';
-import { withHead } from '../../schema/stamp-notes.ts';
+import { flushedHead, withHead } from '../../schema/stamp-notes.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
 import { thawed } from '../../state-dir/frozen-directory.ts';
 import { TroubleFile } from '../../state-dir/health-file.ts';
@@ -161,7 +162,7 @@ export class StateAndLabels {
     await this.marks.ended(this.stateFile.legs[leg]?.uuid);
     if (!held.hasStamp || !(await withinLimit((limit) => held.flush(limit)))) return null;
     const { stamp, head } = await held.recognize();
-    return head === undefined ? stamp : withHead(stamp, head);
+    return head === undefined ? stamp : withHead(stamp, flushedHead(head));
   }
 
   /** True for a leg that is missing, or whose disk is gone. What is recorded of it must stay. */
@@ -169,17 +170,21 @@ export class StateAndLabels {
     return missing.has(leg) || isGone(devices[leg] as OpenDevice);
   }
 
-  /** A read-only mirror has the result only in memory. */
   changeStamp(uuid: string, change: (stamp: string | null) => string | null): Promise<void> {
-    return this.carryOut(() => this.#changeStamp(uuid, change));
-  }
-
-  *#changeStamp(uuid: string, change: (stamp: string | null) => string | null): RecordWrites {
-    const before = this.stateFile.legs;
-    const legs = before.map((one) =>
+    return this.changeRecords((one) =>
       one.uuid === uuid ? { ...one, stamp: change(one.stamp) } : one,
     );
-    if (legs.every(({ stamp }, leg) => stamp === before[leg]?.stamp)) return;
+  }
+
+  /** A read-only mirror has the result only in memory. */
+  changeRecords(change: (record: LegRecord) => LegRecord): Promise<void> {
+    return this.carryOut(() => this.#changeRecords(change));
+  }
+
+  *#changeRecords(change: (record: LegRecord) => LegRecord): RecordWrites {
+    const before = this.stateFile.legs;
+    const legs = before.map(change);
+    if (isDeepStrictEqual(legs, before)) return;
     if (this.isReadOnly) this.stateFile = { ...this.stateFile, legs };
     else yield { kind: 'stateFile', stateFile: { ...this.stateFile, legs } };
   }

@@ -20,7 +20,7 @@ import {
   planActivation,
 } from '../../engine/activation/activation-plan.ts';
 import type { SumDirectory } from '../../engine/checksums/sum-directory.ts';
-import { compareMedia, WAS_CHANGED } from '../../engine/identity/judge-leg.ts';
+import { compareMedia, startOf, WAS_CHANGED } from '../../engine/identity/judge-leg.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
 import { type CheckReport, hasPassed } from '../../schema/check-report.ts';
@@ -57,9 +57,10 @@ export function findTouchedLegs(paths: StatePaths, input: PlanInput): TouchedLeg
     (leg) => !stamps.has(leg) && !isMissing(found[leg]),
   );
   // A leg that is missing would return as in sync, so it must not differ where no sum is known.
-  const isProvable =
-    untouched.length > 0 ||
-    (sums !== null && (sums.coveredBytes === definition.sizeBytes || !found.some(isMissing)));
+  const isCovered = sums?.coveredBytes === definition.sizeBytes || !found.some(isMissing);
+  // An outdated disk in the same enclosure passes the sums wherever these are tentative or unknown.
+  const mayBeOtherDisk = legs.some((leg) => startOf(found[leg]?.stamp ?? null) !== null);
+  const isProvable = untouched.length > 0 || (sums !== null && isCovered && !mayBeOtherDisk);
   return isProvable ? { legs, untouched, plan, sums } : null;
 }
 

@@ -32,6 +32,7 @@ test.each([
   ['SATA', { failingMs: 300, hidesLoss: true }],
   ['partitions', { hidesLoss: true }],
   ['leg serve', {}],
+  ['leg serve without labels', {}],
   ['etcd', {}],
 ] as const)('%s %j: requests wait for all disks, and no write is lost', async (setup, how) => {
   const { mirror, client } = await unplugAll(setup, how);
@@ -195,7 +196,7 @@ test('the advice for a needed disk that returns with foreign writes works', asyn
   expect(verdict.text).toContain('has another version');
 
   await client.close();
-  const [, keep] = attention.action.split('to keep what it has: ');
+  const [, keep] = attention.action.replaceAll('LEG', '1').split('to go on with the right one: ');
   for (const command of keep.split(/; | && /)) await mirror.run(...command.split(' ').slice(1));
   await mirror.untilWhole();
   expect(mirror.contentOf(0)[FAR]).toBe(1);
@@ -209,6 +210,63 @@ test('if all disks of an inactive mirror are gone, the advice names the complete
   await mirror.do('deactivate', 'm');
   await mirror.disks[1].unplug();
   expect((await mirror.status()).verdict.step).toContain('sdb');
+});
+
+test('after all disks were away for long, they return by themselves, and are compared', async () => {
+  const { mirror, client } = await unplugAll('SATA');
+  await passLong(11 * 60_000);
+  for (const disk of mirror.disks) disk.plug();
+  await mirror.untilWhole();
+  expect(await readByte(client, 0)).toBe(1);
+  expect((await mirror.status()).check).toMatchObject({ state: 'finished' });
+});
+
+test('a primary that was replugged during a crash yields to the leg that has kept its cache', async () => {
+  const { mirror, client } = await DiskMirror.on('SATA');
+  await client.write(FAR, block(2));
+  await mirror.kill();
+  await mirror.disks[0].unplug();
+  mirror.disks[0].plug();
+  await mirror.activate();
+  await mirror.untilWhole();
+  expect(mirror.contentOf(0)[FAR]).toBe(2);
+});
+
+/** The first disk lacks the byte `FAR`, and each is now in the bay of the other one. */
+async function exchangeBays(beforeReturn: 'nothing' | 'deactivate') {
+  const { mirror, client } = await DiskMirror.on('USB without labels');
+  const [stale, complete] = mirror.disks;
+  await stale.unplug();
+  await client.write(FAR, block(2));
+  await client.flush();
+  await complete.unplug();
+  await pass(3000);
+  if (beforeReturn === 'deactivate') await client.close().then(() => mirror.run('deactivate', 'm'));
+  [stale.medium.facts, complete.medium.facts] = [complete.medium.facts, stale.medium.facts];
+  complete.plug('/dev/sda');
+  stale.plug('/dev/sdb');
+  return { mirror, client };
+}
+
+test('an outdated disk without a label does not serve from the bay of the complete one', async () => {
+  const { mirror, client } = await exchangeBays('nothing');
+  await expect(client.read(FAR, BLOCK)).rejects.toThrow(FAILED);
+  const { action } = (await mirror.status()).attention;
+  expect(action).not.toContain('leg clear');
+
+  await client.close();
+  const [, keep] = action.replaceAll('LEG', '/dev/sda').split('to go on with the right one: ');
+  const [deactivate, activate] = keep.split(/; | && /).map((line) => line.split(' ').slice(1));
+  await mirror.run(...deactivate);
+  await mirror.confirmAfter(() => Promise.resolve(), ...activate);
+  await mirror.untilWhole();
+  expect(mirror.contentOf(0)[FAR]).toBe(2);
+});
+
+test('nor does it at an activation', async () => {
+  const { mirror } = await exchangeBays('deactivate');
+  expect((await mirror.run('activate', 'm', '--detach')).stderr).toContain('--source LEG');
+  expect(mirror.contentOf(1)[FAR]).toBe(2);
 });
 
 test('after all disks were away for long, the next start asks nothing', async () => {

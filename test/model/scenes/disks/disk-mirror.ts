@@ -17,6 +17,8 @@ export const RETURN_MS = 15_000;
 interface Setup {
   readonly facts?: Partial<DiskFacts>;
   readonly legs?: 'by-id' | 'served' | 'etcd';
+  /** The legs fill their disks, so that they have no labels. */
+  readonly isBare?: boolean;
 }
 
 const PARTITION = { startBytes: 64 * KIB, sizeBytes: SIZE_BYTES + BLOCK };
@@ -30,11 +32,23 @@ export const SETUPS = {
   'USB without a serial number': { facts: { bus: 'usb', serial: null } },
   'leg serve': { legs: 'served' },
   etcd: { legs: 'etcd' },
+  'SATA without labels': { isBare: true },
+  'USB without labels': { facts: { bus: 'usb' }, isBare: true },
+  'leg serve without labels': { legs: 'served', isBare: true },
+  'etcd without labels': { legs: 'etcd', isBare: true },
 } satisfies Record<string, Setup>;
 export type SetupName = keyof typeof SETUPS;
 
 /** One of each way to reach a disk. */
 export const WAYS: readonly SetupName[] = ['SATA', 'leg serve', 'etcd'];
+
+/** Each of `WAYS`, with labels and without. */
+export const WAYS_AND_LABELS: readonly SetupName[] = [
+  ...WAYS,
+  'SATA without labels',
+  'leg serve without labels',
+  'etcd without labels',
+];
 
 export const block = (value: number): Buffer => Buffer.alloc(BLOCK, value);
 
@@ -42,14 +56,17 @@ export class DiskMirror extends ModelMirror {
   readonly disks: readonly ModelDisk[];
   readonly #setup: Setup;
 
-  /** It is active and in sync, and its disks have zeroes. */
+  /** It is active and in sync, and its disks have zeroes, except in two blocks of one without a label. */
   static async on(name: SetupName): Promise<{ mirror: DiskMirror; client: NbdClient }> {
     const setup: Setup = SETUPS[name];
-    const facts = { sizeBytes: SIZE_BYTES + BLOCK, ...setup.facts };
+    const facts = { sizeBytes: SIZE_BYTES + (setup.isBare ? 0 : BLOCK), ...setup.facts };
     const disks = [new ModelDisk(facts), new ModelDisk(facts)];
     const log = setup.legs === 'etcd' ? ['--log', ETCD] : [];
     const legs: string[] = [];
     for (const disk of disks) {
+      // A server would set the end of an empty disk aside for a label.
+      if (setup.isBare)
+        for (const at of [8 * KIB, SIZE_BYTES - BLOCK]) disk.medium.bytes.fill(1, at, at + BLOCK);
       const path = pathOf(disk, setup);
       const isServed = setup.legs === 'served' || setup.legs === 'etcd';
       legs.push(isServed ? (await new ModelLeg(path, log, scratchDirectory()).start()).uri : path);

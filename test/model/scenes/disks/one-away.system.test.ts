@@ -19,7 +19,10 @@ import {
 
 beforeEach(bootNewMachine);
 
-test.each(Object.keys(SETUPS) as SetupName[])(
+/** Any disk fits into a USB enclosure, so one without a label needs `leg clear`. */
+const RECOGNIZED = Object.keys(SETUPS).filter((name) => name !== 'USB without labels');
+
+test.each(RECOGNIZED as SetupName[])(
   '%s: a disk returns by itself under another name, and gets only what it has missed',
   async (setup) => {
     const { mirror, client } = await DiskMirror.on(setup);

@@ -10,7 +10,7 @@ import {
   passLong,
   RETURN_MS,
   readByte,
-  WAYS,
+  WAYS_AND_LABELS,
 } from './disk-mirror.ts';
 
 const FOREIGN = 0xee;
@@ -36,7 +36,7 @@ async function expectUntouched(mirror: DiskMirror, client: NbdClient): Promise<v
   expect(mirror.contentOf(0)[BLOCK]).toBe(FOREIGN);
 }
 
-test.each(WAYS)(
+test.each(WAYS_AND_LABELS)(
   '%s: a disk that was mounted meanwhile is used only after a question',
   async (way) => {
     const { mirror, client } = await DiskMirror.on(way);
@@ -55,6 +55,67 @@ test.each(WAYS)(
     expect(mirror.contentOf(0)[BLOCK]).toBe(0);
   },
 );
+
+test.each(WAYS_AND_LABELS)(
+  '%s: a disk that was mounted while all were away is not used, although it returns first',
+  async (way) => {
+    const { mirror, client } = await DiskMirror.on(way);
+    const [visited, other] = mirror.disks;
+    await pass(3000);
+    await client.write(0, block(1));
+    await Promise.all(mirror.disks.map((disk) => disk.unplug()));
+    await pass(3000);
+    visited.visit(BLOCK, block(FOREIGN));
+    visited.plug();
+    await pass(3000);
+    other.plug();
+    await pass(RETURN_MS);
+    expect((await mirror.status()).health).not.toBe('ok');
+    expect(await readByte(client, BLOCK).catch(() => 0)).toBe(0);
+    expect([mirror.contentOf(0)[BLOCK], mirror.contentOf(1)[BLOCK]]).toEqual([FOREIGN, 0]);
+  },
+);
+
+test.each([
+  { way: 'SATA', gapMs: 0 },
+  { way: 'SATA without labels', gapMs: 10_000 },
+  { way: 'leg serve', gapMs: 10_000 },
+  { way: 'leg serve without labels', gapMs: 0 },
+] as const)(
+  '$way: after all disks were away for long, a visit is found',
+  async ({ way, gapMs }) => {
+    const { mirror, client } = await DiskMirror.on(way);
+    const [visited, other] = mirror.disks;
+    await mirror.do('set', 'm', 'read-policy=round-robin');
+    await Promise.all(mirror.disks.map((disk) => disk.unplug()));
+    await passLong(11 * 60_000);
+    visited.visit(FAR, block(FOREIGN));
+    visited.plug();
+    await pass(gapMs);
+    other.plug();
+    await pass(RETURN_MS);
+    expect((await mirror.status()).problems).toContain('legs-differ');
+    expect(await readByte(client, FAR)).toBe(await readByte(client, FAR));
+    expect([mirror.contentOf(0)[FAR], mirror.contentOf(1)[FAR]]).toEqual([FOREIGN, 0]);
+
+    await mirror.run('check', 'm', '--repair', '--from', '1', '--yes');
+    await mirror.untilWhole();
+    expect(await readByte(client, FAR)).toBe(0);
+  },
+);
+
+test('an absence does not begin anew with an activation', async () => {
+  const { mirror, client } = await DiskMirror.on('SATA');
+  const [disk] = mirror.disks;
+  await disk.unplug();
+  await pass(3000);
+  await LEAVE['a deactivation'](mirror, client);
+  await mirror.activate();
+  disk.visit(FAR, block(FOREIGN));
+  disk.plug();
+  await mirror.untilWhole();
+  expect(mirror.contentOf(0)[FAR]).toBe(0);
+});
 
 test('leg clear asks about a disk that was mounted after leg fail', async () => {
   const { mirror, client } = await DiskMirror.on('USB');
@@ -102,12 +163,13 @@ test('a disk whose start was erased is not used', async () => {
 });
 
 test.each([
-  { after: 'leg fail', awayMs: 3000 },
-  { after: 'it was unplugged', awayMs: 11 * 60_000 },
+  { way: 'SATA', after: 'leg fail', awayMs: 3000 },
+  { way: 'SATA', after: 'it was unplugged', awayMs: 11 * 60_000 },
+  { way: 'leg serve', after: 'it was unplugged', awayMs: 11 * 60_000 },
 ] as const)(
-  '$awayMs ms after $after, a disk is compared before it is read',
-  async ({ after, awayMs }) => {
-    const { mirror, client } = await DiskMirror.on('SATA');
+  '$way: $awayMs ms after $after, a disk is compared before it is read',
+  async ({ way, after, awayMs }) => {
+    const { mirror, client } = await DiskMirror.on(way);
     const [disk] = mirror.disks;
     await mirror.do('set', 'm', 'read-policy=round-robin');
     await LEAVE[after](mirror);
@@ -134,7 +196,7 @@ test.each([
   { isMounted: false, loss: 'all' },
   { isMounted: false, loss: 'none' },
 ] as const)(
-  'with unflushed writes at its start, only a mount costs a comparison: %j',
+  'with unflushed writes at its start, only a write to the same page costs a comparison: %j',
   async (how) => {
     const { mirror, client } = await DiskMirror.on('SATA');
     const [disk] = mirror.disks;
@@ -142,7 +204,7 @@ test.each([
     await client.write(0, block(1));
     await disk.unplug({ loss: how.loss });
     await pass(3000);
-    if (how.isMounted) disk.visit(BLOCK, block(FOREIGN));
+    if (how.isMounted) disk.visit(0, block(FOREIGN));
     disk.visit(FAR, block(FOREIGN));
     disk.plug();
     await pass(RETURN_MS);

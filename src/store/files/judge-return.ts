@@ -1,0 +1,94 @@
+/** Asks engine/identity/may-serve.ts about a leg that returns to an active mirror, and records its doubts. */
+
+import type { StoreHost } from '../../daemon/active-store.ts';
+import type { ActiveTable } from '../../daemon/active-table.ts';
+import { comparedNotice } from '../../daemon/events/event-text.ts';
+import type { FoundLeg, LegJudgement } from '../../engine/identity/judge-leg.ts';
+import {
+  type Claim,
+  claimOf,
+  findLookalikes,
+  mayServe,
+  type Service,
+} from '../../engine/identity/may-serve.ts';
+import { isGone } from '../../io/identity/disk.ts';
+import type { OpenDevice } from '../../io/open/open-device.ts';
+import type { LegRecord } from '../../schema/recorded-state.ts';
+import type { EngineSnapshot } from '../../status/observation.ts';
+import type { StateAndLabels } from './state-and-labels.ts';
+
+/** The legs whose data can be reached now. */
+function findLegsAtHand({ devices, missing }: ActiveTable, { legs }: EngineSnapshot): number[] {
+  return legs.flatMap(({ connection }, leg) => {
+    const isAway = connection?.connected === false || isGone(devices[leg] as OpenDevice);
+    return missing.has(leg) || isAway ? [] : [leg];
+  });
+}
+
+/** True if a leg other than `leg` is at hand, and has missed no write. */
+export function hasSource(table: ActiveTable, snapshot: EngineSnapshot, leg: number): boolean {
+  const complete = snapshot.current ?? snapshot.inSync;
+  const atHand = findLegsAtHand(table, snapshot);
+  return complete.some((other) => other !== leg && atHand.includes(other));
+}
+
+export interface ReturnJudgement {
+  readonly service: Service;
+  /** The absent legs that the disk may be instead. */
+  readonly lookalikes: readonly number[];
+}
+
+/** `verdict`: of judge-leg.ts, about `found` and the record of `leg`. */
+export function judgeReturn(
+  { table, stateFile }: Pick<StateAndLabels, 'table' | 'stateFile'>,
+  snapshot: EngineSnapshot,
+  leg: number,
+  { found, verdict }: { readonly found: FoundLeg; readonly verdict: LegJudgement },
+): ReturnJudgement {
+  const known = stateFile.legs[leg] as LegRecord;
+  const atHand = findLegsAtHand(table, snapshot);
+  const absent = stateFile.legs.filter((_, other) => other !== leg && !atHand.includes(other));
+  const lookalikes = findLookalikes(known, found, absent);
+  const claim = claimOf({ known, found, verdict }, lookalikes, 'return');
+  return {
+    service: judgeClaim(table, snapshot, leg, claim),
+    lookalikes: lookalikes.map((record) => stateFile.legs.indexOf(record)),
+  };
+}
+
+/** A source that was in doubt has made each absent leg a witness, so it counts as proved here. */
+export function judgeClaim(
+  table: ActiveTable,
+  snapshot: EngineSnapshot,
+  leg: number,
+  claim: Claim,
+): Service {
+  return mayServe(claim, hasSource(table, snapshot, leg) ? 'proved' : 'none', 'return');
+}
+
+/**
+ * Call it before `leg` serves in doubt. The legs at hand are compared with it from the next table on, and
+ * the others when they return. Until then no leg may miss a write, or the comparison would hold it.
+ */
+export async function recordDoubt(
+  files: StateAndLabels,
+  host: StoreHost,
+  leg: number,
+): Promise<void> {
+  const { table } = files;
+  const others = findLegsAtHand(table, await host.snapshot()).filter((other) => other !== leg);
+  const records = files.stateFile.legs;
+  const absent = records.filter((_, one) => one !== leg && !others.includes(one));
+  for (const record of absent) {
+    await host.admitServer((table.devices[records.indexOf(record)] as OpenDevice).fd, null);
+  }
+  await files.changeRecords((record) =>
+    absent.some(({ uuid }) => uuid === record.uuid) ? { ...record, isWitness: true } : record,
+  );
+  const isInSync = (one: number, region: number): boolean =>
+    ((table.view.missing[region] ?? 0) & (1 << one)) === 0;
+  await host.awaitComparison(
+    (region) => isInSync(leg, region) && others.some((other) => isInSync(other, region)),
+  );
+  host.report(comparedNotice(table.definition.legs[leg]?.path ?? ''));
+}

@@ -1,0 +1,115 @@
+/** Tries each input of the rule, and checks what must hold whatever its table says. */
+import { expect, test } from 'vitest';
+import { findCacheLoss } from '../../../src/engine/identity/cache-loss.ts';
+import { compareMedia, UNRECOGNIZABLE } from '../../../src/engine/identity/judge-leg.ts';
+import { isServing, mayServe, sourceAmong } from '../../../src/engine/identity/may-serve.ts';
+import { formatNvmeName, shareIdentity } from '../../../src/schema/medium.ts';
+import { withFlag } from '../../../src/schema/stamp-notes.ts';
+
+const CLAIMS = (['proved', 'guessed', 'ambiguous', 'other'] as const).flatMap((identity) =>
+  (['unchanged', 'unwatched', 'changed'] as const).flatMap((data) =>
+    [false, true].flatMap((hasMissedWrites) =>
+      [false, true].map((isWitness) => ({ identity, data, hasMissedWrites, isWitness })),
+    ),
+  ),
+);
+
+const CASES = CLAIMS.flatMap((claim) =>
+  (['proved', 'doubtful', 'none'] as const).flatMap((source) =>
+    (['activation', 'return'] as const).map((occasion) => {
+      return { ...claim, source, occasion, service: mayServe(claim, source, occasion) };
+    }),
+  ),
+);
+
+type Case = (typeof CASES)[number];
+const isSure = ({ identity, data }: Case) => identity === 'proved' && data === 'unchanged';
+const isOwn = ({ identity, data }: Case) => identity === 'proved' && data !== 'changed';
+
+const RULES: Record<string, { given(one: Case): boolean; holds(one: Case): boolean }> = {
+  'another disk, or one with foreign writes, is neither read nor written': {
+    given: ({ identity, data }) => identity === 'other' || data === 'changed',
+    holds: ({ service }) => service === 'needs-owner',
+  },
+  'a disk that may be an outdated leg is not read': {
+    given: ({ identity }) => identity === 'ambiguous',
+    holds: ({ service }) => !isServing(service),
+  },
+  'a doubt is never dropped': {
+    given: ({ data, isWitness }) => data === 'unwatched' || isWitness,
+    holds: ({ service }) => service !== 'serves',
+  },
+  'nothing is repaired without a source': {
+    given: ({ source }) => source === 'none',
+    holds: ({ service }) => service !== 'is-repaired',
+  },
+  'the own disk of a leg is repaired only from a source beyond doubt': {
+    given: (one) => isOwn(one) && (one.source !== 'proved' || one.isWitness),
+    holds: ({ service }) => service !== 'is-repaired',
+  },
+  'beside a proved source, only what is proved is read': {
+    given: (one) => one.source === 'proved' && !one.isWitness && !isSure(one),
+    holds: ({ service }) => !isServing(service),
+  },
+  'a guess does not make a leg serve that has missed writes': {
+    given: (one) => one.identity === 'guessed' && one.hasMissedWrites,
+    holds: ({ service }) => !isServing(service),
+  },
+  'the own disk of a leg needs no command': {
+    given: isOwn,
+    holds: ({ service }) => service !== 'needs-owner',
+  },
+  'the own disk of a complete leg serves if no other one can': {
+    given: (one) => isOwn(one) && !one.hasMissedWrites && one.source === 'none',
+    holds: ({ service }) => isServing(service),
+  },
+  'a loose cable costs no comparison': {
+    given: (one) => isSure(one) && !one.isWitness,
+    holds: ({ service }) => service === 'serves',
+  },
+};
+
+test.each(Object.entries(RULES))('%s', (_, { given, holds }) => {
+  const concerned = CASES.filter(given);
+  expect(concerned).not.toEqual([]);
+  expect(concerned.filter((one) => !holds(one))).toEqual([]);
+});
+
+test('of any two disks, one is repaired only if the other one serves, and is complete', () => {
+  const pairs = CLAIMS.flatMap((one) => CLAIMS.map((other) => [one, other]));
+  const wrong = pairs.filter(([one, other]) => {
+    const isRepaired = mayServe(one, sourceAmong([other]), 'activation') === 'is-repaired';
+    const isSource = isServing(mayServe(other, sourceAmong([one]), 'activation'));
+    return isRepaired && !(isSource && !other.hasMissedWrites);
+  });
+  expect(wrong).toEqual([]);
+});
+
+test('a disk has lost its cache if it was connected again after its last use without a flush', () => {
+  const connection = { boot: 'one', sequence: '7' };
+  const lossOf = (stamp: string | null, now: object) =>
+    findCacheLoss(
+      { stamp, connection },
+      { ...UNRECOGNIZABLE, connection: { ...connection, ...now } },
+    );
+  expect(lossOf(null, {})).toBeNull();
+  expect(lossOf(null, { sequence: '8' })).toBe('replugged');
+  expect(lossOf(null, { boot: 'two' })).toBe('restarted');
+  expect(lossOf('one:7 12:0', { sequence: '8' })).toBeNull();
+  expect(lossOf(withFlag(null, 'unflushed'), {})).toBe('seen');
+});
+
+test('NVMe drives that share a number are told apart by their serial numbers', () => {
+  const nameOf = (serial: string, namespace = '1') =>
+    formatNvmeName('Cheap SSD', serial, namespace);
+  const first = (serial: string) => `disk eui.0000000001${nameOf(serial)}`;
+  const second = (serial: string, space?: string) =>
+    `disk nvme.1e4b-${serial}${nameOf(serial, space)}`;
+  expect(compareMedia(first('A'), second('A'))).toBe('same');
+  expect(compareMedia(first('A'), first('B'))).toBe('other');
+  expect(compareMedia(first('A'), second('A', '2'))).toBe('other');
+  expect(compareMedia(`${first('A')} from 2048`, `${second('A')} from 4096`)).toBe('other');
+  // As earlier versions have recorded it.
+  expect(shareIdentity(first('A')).identity).toBe('disk eui.0000000001');
+  expect(compareMedia('disk eui.0000000001', first('A'))).toBe('same');
+});
