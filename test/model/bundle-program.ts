@@ -12,12 +12,17 @@ export interface Patch {
 
 export const HEALED_BLOCKS_MAX = 3;
 
-/** So that a mirror of a few blocks has several pages of sums and clusters, and reaches the end of healing. */
+/**
+ * So that a mirror of a few blocks has several pages of sums and clusters, reaches the end of healing, and
+ * is longer than the part by which a disk is recognized.
+ */
 const SMALL_LIMITS: readonly Patch[] = [
   { text: /const HEALED_BLOCKS_MAX = \w+/, by: `const HEALED_BLOCKS_MAX = ${HEALED_BLOCKS_MAX}` },
   { text: 'const PAGE_BYTES = { min: 512 * 1024', by: 'const PAGE_BYTES = { min: 16 * 1024' },
   { text: 'const CLUSTER_BITS = 16', by: 'const CLUSTER_BITS = 12' },
   { text: 'const BLOCK_BYTES = 64 * 1024', by: 'const BLOCK_BYTES = 4096' },
+  { text: 'const HEAD_PIECES = 18', by: 'const HEAD_PIECES = 1' },
+  { text: 'const START_BYTES = 256 * 1024', by: 'const START_BYTES = 64 * 1024' },
 ];
 
 /** With it, one write keeps two regions marked. */

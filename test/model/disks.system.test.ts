@@ -41,6 +41,20 @@ test.each(
   expect((await replay(machine, history)).violation).toBeNull();
 });
 
+test.each(
+  Object.entries({
+    'the advice for a needed disk with foreign writes is not refused beside one that lacks writes':
+      'sata 2; write 4k+8k; unplug b; flush; unplug a; sleep 140; visit a 20k+4k; mend 0',
+    'checksums do not let an outdated disk pass for the one whose enclosure it has':
+      'bare-usb 2 --checksums; write 0+4k; unplug a; sleep 2; flush; unplug b; sleep 3; ' +
+      'deactivate m; swap a b; mend 0',
+    'the advice names no leg of which it is unknown which disk it is':
+      'bare-usb 2; unplug b; sleep 3; visit b 4k+4k; unplug a; swap b a; mend 1',
+  }),
+)('%s', async (_, steps) => {
+  expect((await replay(machine, `disks ${steps}`.split('; '))).violation).toBeNull();
+});
+
 test('a label that fails as its disk leaves costs a server no writes', async () => {
   const history =
     `disks etcd 2; unplug a; sleep 8; plug a; crash; ${ACTIVATE}; ` +

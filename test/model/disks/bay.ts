@@ -14,8 +14,7 @@ import { type Layout, LEG_DISKS, SIZE_BYTES, STRANGER } from './steps.ts';
 export const LOG = 'etcd://etcd';
 const FAILING_MS = 300;
 const FIRST_PORT = 11_000;
-/** With room for the label. */
-const LEG_BYTES = SIZE_BYTES + 2 * PAGE;
+const LABEL_BYTES = 2 * PAGE;
 
 export interface Member {
   readonly label: string;
@@ -25,11 +24,22 @@ export interface Member {
   absences: number;
   /** By `leg fail`. */
   isOut: boolean;
-  /** From then on, the mirror knows what the disk had when it left. */
+  /** From then on, the mirror has recorded that the disk has left. */
+  missedAtMs: number;
+  /** From then on, it also knows exactly what the head of the disk had. */
   sealedAtMs: number;
+  /** From then on, it has missed the disk for so long that it counts on no part of it. */
+  unwatchedAtMs: number;
+  /** Where another computer has written, and the mirror may only suspect that. A repair needs no question. */
+  strayed: ByteRange | null;
+  /** It is in another enclosure than when the mirror last used it. */
+  isMoved: boolean;
   /** Where another computer has written, until the administrator agrees to overwrite that. */
   visited: ByteRange | null;
 }
+
+const NEVER = Number.POSITIVE_INFINITY;
+export const IN_USE = { missedAtMs: NEVER, sealedAtMs: NEVER, unwatchedAtMs: NEVER } as const;
 
 export class Bay {
   /** In the order of the legs. */
@@ -47,7 +57,9 @@ export class Bay {
       changedAtMs: machine.kernel.scheduler.nowMs,
       absences: 0,
       isOut: false,
-      sealedAtMs: Number.POSITIVE_INFINITY,
+      ...IN_USE,
+      strayed: null,
+      isMoved: false,
       visited: null,
     }));
   }
@@ -62,15 +74,18 @@ export class Bay {
 
   /** On a new machine. */
   addDisks(): void {
-    const { bus, serial, isPartitioned } = this.layout;
+    const { bus, serial, isPartitioned, isBare } = this.layout;
+    const sizeBytes = SIZE_BYTES + (isBare ? 0 : LABEL_BYTES);
     const startBytes = this.#startBytes;
     for (const label of [...this.members.map((one) => one.label), STRANGER]) {
       this.#machine.disks.add(label, {
         bus,
         serial: serial === undefined ? `SN-${label}` : serial,
-        sizeBytes: startBytes + LEG_BYTES,
-        partitions: isPartitioned ? [{ startBytes, sizeBytes: LEG_BYTES }] : [],
+        sizeBytes: startBytes + sizeBytes,
+        partitions: isPartitioned ? [{ startBytes, sizeBytes }] : [],
       });
+      // A server would set the end of an empty disk aside for a label.
+      if (isBare) this.contentOf(label).fill(1);
       if (label !== STRANGER) this.#machine.disks.plug(label);
     }
     this.contentOf(STRANGER).fill(0xff);
@@ -115,7 +130,8 @@ export class Bay {
     const order: (Member | undefined)[] = legs.map(() => undefined);
     const rules = [
       ({ label }: Member, { path }: LegStatus) => this.works(label) && this.placeOf(label) === path,
-      ({ label }: Member, { disk }: LegStatus) => disk?.serial === `SN-${label}`,
+      ({ label }: Member, { disk }: LegStatus) =>
+        this.layout.serial === undefined && disk?.serial === this.disk(label).facts.serial,
       (member: Member, { index }: LegStatus) => member === this.members[index],
       () => true,
     ];
@@ -169,7 +185,21 @@ export class Bay {
     this.#remove(member.label);
     const bytes = this.contentOf(member.label);
     for (let at = range.offset; at < endOf(range); at += SECTOR) fillSector(bytes, at, FOREIGN);
-    member.visited = range;
+  }
+
+  swap(labels: readonly string[]): void {
+    const { bus, serial } = this.layout;
+    const members = labels.flatMap((label) =>
+      this.works(label) ? [] : (this.member(label) ?? []),
+    );
+    if (bus !== 'usb' || serial !== undefined || this.isServed || members.length !== 2) return;
+    const serials = labels.map((label) => this.disk(label).facts.serial);
+    for (const member of members) {
+      this.#remove(member.label);
+      const disk = this.disk(member.label);
+      disk.facts = { ...disk.facts, serial: serials.pop() ?? null };
+      member.isMoved = true;
+    }
   }
 
   /** The power fails, and the machine starts again with these disks. */

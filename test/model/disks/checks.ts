@@ -3,7 +3,7 @@ import { isOnline, type MirrorStatus } from '../../../src/schema/status/mirror-s
 import { Violation } from '../steps.ts';
 import type { Bay, Member } from './bay.ts';
 import { FOREIGN, type Ledger } from './ledger.ts';
-import { STRANGER } from './steps.ts';
+import { HEAD_BYTES, STRANGER } from './steps.ts';
 
 /** In this time, the mirror notices that a disk has left, and takes back one that has returned. */
 export const RETURN_MS = 15_000;
@@ -15,6 +15,8 @@ export interface Moment {
   readonly bay: Bay;
   readonly ledger: Ledger;
   readonly nowMs: number;
+  /** There was a crash, or a leg was away while the legs were being compared. */
+  readonly mayHold: boolean;
 }
 
 /** The disks from which the mirror can serve all data now. */
@@ -29,6 +31,7 @@ export function findServing({ status, bay }: Moment): Member[] {
 export function checkMoment(moment: Moment): void {
   refuseLoss(moment);
   refuseFalseAlarm(moment);
+  refuseDroppedDoubt(moment);
   for (const [index, member] of moment.bay.members.entries()) {
     refuseFalseComfort(moment, member, index);
     refuseLateReturn(moment, member, index);
@@ -47,13 +50,31 @@ function refuseLoss({ bay, ledger }: Moment): void {
   if (lost !== null) throw new Violation('last copy', `no disk has the flushed byte ${lost}`);
 }
 
-function refuseFalseAlarm({ status, bay }: Moment): void {
+/** Whichever version has won, a mirror that is ok has only one. */
+function refuseDroppedDoubt(moment: Moment): void {
+  const { status, bay } = moment;
+  const serving = findServing(moment);
+  if (status.health !== 'ok' || serving.length < bay.members.length) return;
+  for (const { label, strayed } of bay.members) {
+    const isForeign = (one: Member): boolean =>
+      strayed !== null && bay.contentOf(one.label).readInt32LE(strayed.offset) === FOREIGN;
+    if (new Set(serving.map(isForeign)).size > 1)
+      throw new Violation(
+        'false success',
+        `the mirror is ok, but the visit of ${label} has lasted`,
+      );
+  }
+}
+
+function refuseFalseAlarm({ status, bay, mayHold }: Moment): void {
   const { attention, verdict, incidents, legs } = status;
   const said = JSON.stringify([attention, verdict, incidents, legs.map(({ cause }) => cause)]);
   const [alarm] = /[^"]*(shortened|(is|are) full)[^"]*/.exec(said) ?? [];
   if (alarm !== undefined) throw new Violation('alarm', alarm);
-  if (verdict.safety === 'lost' && bay.members.every(({ visited }) => visited === null))
-    throw new Violation('alarm', verdict.text);
+  if (!bay.members.every(isUntouched)) return;
+  if (verdict.safety === 'lost') throw new Violation('alarm', verdict.text);
+  if (status.problems.includes('leg-held') && !mayHold)
+    throw new Violation('alarm', `a leg is held without a crash: ${attention.status}`);
 }
 
 function refuseFalseComfort(moment: Moment, member: Member, index: number): void {
@@ -77,7 +98,10 @@ function refuseLateReturn(moment: Moment, member: Member, index: number): void {
   const hasSource =
     findServing(moment).length > 0 || bay.members.every((one) => isUsable(bay, one));
   // After a crash, one that was absent may have the right version of a block, and needs a command.
-  if (!hasSource || !isUsable(bay, member) || status.problems.includes('leg-held')) return;
+  const isHeld = moment.mayHold && status.problems.includes('leg-held');
+  if (!hasSource || !isUsable(bay, member) || isHeld) return;
+  // It is in use, but is not complete while the legs differ.
+  if (isOnline(leg) && bay.members.some(({ strayed }) => strayed !== null)) return;
   const sinceMs = Math.max(...bay.members.map(({ changedAtMs }) => changedAtMs));
   const pauseMs = Math.min(PAUSE_MS_MAX, RETURN_MS * (2 ** Math.max(0, absences - 1) - 1));
   if (nowMs < sinceMs + RETURN_MS + pauseMs || findServing(moment).includes(member)) return;
@@ -85,16 +109,25 @@ function refuseLateReturn(moment: Moment, member: Member, index: number): void {
 }
 
 /** It needs no command. Without a serial number, only its first bytes tell a disk from a clone. */
-export function isUsable(bay: Bay, { label, isOut, visited, sealedAtMs }: Member): boolean {
-  const isKnown = bay.layout.serial !== null || bay.isHeld(label) || Number.isFinite(sealedAtMs);
-  return bay.works(label) && !isOut && visited === null && isKnown;
+export function isUsable(bay: Bay, member: Member): boolean {
+  const { label, isOut, isMoved, sealedAtMs } = member;
+  const { serial, bus, isBare } = bay.layout;
+  const isGuess = isMoved || (bus === 'usb' && isBare);
+  const isKnown =
+    bay.isHeld(label) || (!isGuess && (serial !== null || Number.isFinite(sealedAtMs)));
+  return bay.works(label) && !isOut && isUntouched(member) && isKnown;
 }
+
+/** A write beyond its head is not noticed, so the disk returns like any other one. */
+export const isUntouched = ({ visited, strayed }: Member): boolean =>
+  visited === null && (strayed === null || strayed.offset >= HEAD_BYTES);
 
 /** People pull the disk that the status names. */
 function refuseWrongName(moment: Moment, member: Member, index: number): void {
   const { status, bay, nowMs } = moment;
   const { label, changedAtMs } = member;
   const { path, disk } = status.legs[index] ?? {};
+  if (bay.members.some(({ isMoved }) => isMoved)) return;
   if (disk?.serial != null && disk.serial !== bay.disk(label).facts.serial)
     throw new Violation('verdict', `the leg on ${label} has the serial number ${disk.serial}`);
   if (nowMs < changedAtMs + RETURN_MS || !findServing(moment).includes(member)) return;

@@ -60,6 +60,12 @@ export class Ledger {
     for (const sector of this.#sectors) sector.right.push(...sector.older.splice(0));
   }
 
+  /** Another computer has written to a disk that the mirror cannot do without, so its version may win. */
+  admitForeign(range: ByteRange): void {
+    const sectors = this.#sectors.slice(range.offset / SECTOR, endOf(range) / SECTOR);
+    for (const { right } of sectors) if (!right.includes(FOREIGN)) right.push(FOREIGN);
+  }
+
   /** The first sector of `bytes`, which begin at `start` of the mirror, that a client must not read. */
   findWrong(bytes: Buffer, start = 0): string | null {
     for (let at = 0; at < bytes.length; at += SECTOR) {

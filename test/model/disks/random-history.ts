@@ -1,8 +1,21 @@
 /** Makes a history of steps.ts from a seed. Requests come just before and after the faults. */
 import { SeededRandom } from '../../../simulator/seeded-random.ts';
+import * as limits from '../../../src/core/time-limits.ts';
 import { PAGE, SECTOR } from '../machine/files.ts';
 import { ACTIVATE, formatRange, type History } from '../steps.ts';
-import { BEGINNING, LAYOUTS, LEG_DISKS, SIZE_BYTES, STRANGER, VISITED_BYTES } from './steps.ts';
+import { BEGINNING, HEAD_BYTES, LAYOUTS, LEG_DISKS, SIZE_BYTES, STRANGER } from './steps.ts';
+
+const LIMITS_MS = [
+  limits.DISK_DOUBT_MS,
+  limits.DISK_NAMING_MS_MAX,
+  limits.DISK_DOUBT_EVERY_MS,
+  limits.DISK_AWAY_MS_MAX,
+  limits.DISK_RETURN_PAUSE_MS.max,
+  limits.DISK_UNWATCHED_MS,
+];
+/** Seconds on both sides of each limit. */
+const WAITS = LIMITS_MS.flatMap((limitMs) => [(limitMs * 9) / 10_000, (limitMs * 12) / 10_000]);
+const LONGEST_WAIT = Math.max(...WAITS);
 
 class Episodes {
   readonly #random: SeededRandom;
@@ -21,14 +34,17 @@ class Episodes {
     [5, (disk) => [...this.#unplug([disk]), ...this.#plug([disk])]],
     [4, () => [...this.#unplug(this.#shuffled()), ...this.#plug(this.#shuffled())]],
     [4, () => this.#plug([...this.#away].slice(0, 1))],
-    [2, (disk) => [...this.#takeAlong(disk), ...this.#plug([disk])]],
+    [2, (disk) => this.#takeAlong([disk])],
+    [1.5, () => this.#takeAlong(this.#shuffled())],
+    [1, () => this.#swap()],
+    [1, (disk) => this.#replugDuringCrash(disk)],
     [1, (disk) => this.#lend(disk)],
     [1, (disk) => this.#takeOut(disk)],
     [3, () => this.#restart()],
     [1, () => ['crash', ACTIVATE]],
     [1, () => ['deactivate m', ACTIVATE]],
     [1, () => [`${this.#random.pick(['plug', 'plug', 'unplug'])} ${STRANGER}`]],
-    [0.3, () => [...this.#requests(), 'sleep 140', ...this.#requests()]],
+    [0.5, () => [...this.#requests(), ...this.#pause(...WAITS), ...this.#requests()]],
   ];
 
   #requests(): string[] {
@@ -75,20 +91,39 @@ class Episodes {
     return [...lines, ...this.#pause(0, 3, 16)];
   }
 
-  #visit(disk: string): string {
-    const offset = this.#random.below(VISITED_BYTES / PAGE) * PAGE;
+  #visit(disk: string, endBytes = HEAD_BYTES): string {
+    const offset =
+      this.#random.pick([0, 1, this.#random.below(endBytes / PAGE), endBytes / PAGE - 1]) * PAGE;
     return `visit ${disk} ${formatRange({ offset, length: PAGE })}`;
   }
 
-  #takeAlong(disk: string): string[] {
-    return [
-      'flush',
-      'sleep 3',
-      `unplug ${disk}`,
-      'sleep 3',
-      ...this.#requests(),
-      this.#visit(disk),
-    ];
+  /** One of the disks may be visited. */
+  #takeAlong(disks: readonly string[]): string[] {
+    const random = this.#random;
+    const before = random.pick([['flush', 'sleep 3'], ['sleep 3'], []]);
+    const seconds = random.pick([3, 3, 3, random.pick(WAITS), LONGEST_WAIT]);
+    const visit = this.#visit(
+      random.pick(disks),
+      seconds === LONGEST_WAIT ? SIZE_BYTES : HEAD_BYTES,
+    );
+    const away = [`sleep ${seconds}`, ...this.#requests(), ...(random.chance(0.8) ? [visit] : [])];
+    const order = this.#shuffled().filter((disk) => disks.includes(disk));
+    return [...before, ...this.#unplug(disks), ...away, ...this.#plug(order)];
+  }
+
+  /** The first disk may have missed writes. */
+  #swap(): string[] {
+    const [first = '', second = ''] = this.#shuffled();
+    const missed = this.#random.pick([[], ['sleep 3', `write ${HEAD_BYTES / 1024}k+4k`, 'flush']]);
+    const away = [...this.#unplug([first]), ...missed, ...this.#unplug([second])];
+    const swap = `swap ${first} ${second}`;
+    if (this.#random.chance(0.5)) return [...away, swap, ...this.#plug([first, second])];
+    return [...away, 'deactivate m', swap, ...this.#plug([first, second]), ACTIVATE];
+  }
+
+  #replugDuringCrash(disk: string): string[] {
+    this.#away.delete(disk);
+    return [...this.#requests(), 'crash', `unplug ${disk}`, `plug ${disk}`, ACTIVATE];
   }
 
   #lend(disk: string): string[] {

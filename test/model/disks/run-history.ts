@@ -10,12 +10,19 @@ import type { Machine } from '../machine/machine.ts';
 import { fillSector } from '../oracle.ts';
 import { Session } from '../session.ts';
 import { ACTIVATE, parseRange, Violation } from '../steps.ts';
-import { Bay, LOG, type Member } from './bay.ts';
+import { Bay, IN_USE, LOG, type Member } from './bay.ts';
 import type { Moment } from './checks.ts';
-import { checkMoment, findServing, isUsable, PAUSE_MS_MAX, RETURN_MS } from './checks.ts';
+import {
+  checkMoment,
+  findServing,
+  isUntouched,
+  isUsable,
+  PAUSE_MS_MAX,
+  RETURN_MS,
+} from './checks.ts';
 import { Client, type Request } from './client.ts';
 import { firstValueAt, Ledger } from './ledger.ts';
-import { LAYOUTS, type Layout, SIZE_BYTES, STRANGER, VISITED_BYTES } from './steps.ts';
+import { HEAD_BYTES, LAYOUTS, type Layout, SIZE_BYTES, STRANGER } from './steps.ts';
 
 /** In this time, a request is answered unless it waits, and recovery copies the whole mirror. */
 const SETTLE_MS = 20;
@@ -23,9 +30,14 @@ const SETTLE_MS = 20;
 const PATIENCE_MS = { least: 115_000, most: 200_000 };
 /** In this time, the mirror has stored what it knows of a disk that has left. */
 const NOTICE_MS = 3000;
+/** In this time, the mirror has flushed a disk that it has begun to use. */
+const FIRST_FLUSH_MS = 500;
+const UNWATCHED_MS = 600_000;
 const ADVICE_ROUNDS_MAX = 6;
 const UNWANTED = ['NEW', 'PLACE', 'remove', '--read-only'];
 const ALL: ByteRange = { offset: 0, length: SIZE_BYTES };
+
+const isUnvisited = ({ visited, strayed }: Member): boolean => (visited ?? strayed) === null;
 
 interface Prepared {
   readonly image: Image;
@@ -72,6 +84,7 @@ async function prepare(machine: Machine, creation: string): Promise<Prepared> {
     ...['create', 'm', ...bay.members.map(({ label }) => bay.placeOf(label))],
     ...['--size', `${SIZE_BYTES}`, '--region-size', '16k', '--yes'],
     ...(bay.isServed ? ['--plain'] : []),
+    ...(bay.layout.isBare ? ['--source', '0'] : []),
     ...(bay.layout.legs === 'etcd' ? ['--log', LOG] : []),
     ...creation.split(' ').slice(3),
   );
@@ -100,6 +113,9 @@ export class Run {
   #needed: ReadonlySet<Member>;
   /** Since when none can; null: one can, or the mirror is not active. */
   #outageAtMs: number | null = null;
+  #mayHold = false;
+  /** Each advice that was followed, with the status that it was given for. */
+  readonly #followed = new Set<string>();
 
   constructor(
     machine: Machine,
@@ -119,7 +135,8 @@ export class Run {
   }
 
   get #moment(): Moment {
-    return { status: this.#status, bay: this.#bay, ledger: this.#ledger, nowMs: this.#nowMs };
+    const [status, bay, ledger] = [this.#status, this.#bay, this.#ledger];
+    return { status, bay, ledger, nowMs: this.#nowMs, mayHold: this.#mayHold };
   }
 
   readonly #steps: Record<string, (first: string, rest: string[]) => unknown> = {
@@ -129,6 +146,7 @@ export class Run {
     unplug: (label, how) => this.#unplug(label, how),
     plug: (label) => this.#bay.plug(label),
     visit: (label, [range = '']) => this.#visit(label, parseRange(range)),
+    swap: (label, others) => this.#bay.swap([label, ...others]),
     restart: (first, rest) => this.#restart(first === '' ? [] : [first, ...rest]),
     crash: () => this.#crash(),
     sleep: (seconds) => this.#sleep(Number(seconds) * 1000),
@@ -162,11 +180,14 @@ export class Run {
     this.#note(this.#bay.takeMessages());
     if (status.attention.status !== before) this.#note(`status: ${status.attention.status}`);
     const serving = findServing(this.#moment);
+    this.#mayHold ||= status.uncomparedRegions > 0 && serving.length < status.legs.length;
     this.#noteTimeout();
     if (serving.length > 0) this.#noteServing(serving);
     const isOutage = status.active && serving.length === 0;
     this.#outageAtMs = isOutage ? (this.#outageAtMs ?? this.#nowMs) : null;
     if (status.active) this.#unsealUsed(status);
+    // The first disk that returns serves, although it is in doubt.
+    if (serving.length === 0) for (const one of this.#needed) this.#admitForeign(one.strayed);
     checkMoment(this.#moment);
     this.#refuseEndlessWait();
   }
@@ -175,7 +196,7 @@ export class Run {
     for (const [index, member] of this.#bay.members.entries()) {
       const leg = legs[index];
       const isInUse = leg !== undefined && isOnline(leg) && this.#bay.works(member.label);
-      if (isInUse) member.sealedAtMs = Number.POSITIVE_INFINITY;
+      if (isInUse) Object.assign(member, IN_USE, { isMoved: false });
     }
   }
 
@@ -187,6 +208,8 @@ export class Run {
 
   #refuseEndlessWait(): void {
     const { status } = this.#moment;
+    // With a log in etcd, `wait-for-last-leg` is on.
+    if (this.#bay.layout.legs === 'etcd' && this.#outageAtMs !== null) return;
     for (const [{ name }, sentAtMs] of this.#client.waiting) {
       const lastChangeMs = Math.max(...this.#bay.members.map(({ changedAtMs }) => changedAtMs));
       if (this.#nowMs > Math.max(sentAtMs, lastChangeMs) + PATIENCE_MS.most)
@@ -218,7 +241,10 @@ export class Run {
     const { name, ended } = request;
     const { errors } = this.#machine.kernel.scheduler;
     const judge = (result: Result | Error): void => {
-      const mayFail = this.#noteTimeout() || (name === 'flush' && this.#ledger.hasTimedOut);
+      const isRefused = this.#outageAtMs !== null && !this.#bay.members.every(isUntouched);
+      this.#ledger.hasTimedOut ||= isRefused;
+      const mayFail =
+        this.#noteTimeout() || isRefused || (name === 'flush' && this.#ledger.hasTimedOut);
       if (result instanceof Error) this.#note(`a ${name} fails`);
       if (result instanceof Error && !mayFail)
         errors.push(new Violation('no service', `a ${name} fails: ${result.message}`));
@@ -232,7 +258,7 @@ export class Run {
 
   async #write(range: ByteRange): Promise<void> {
     if (!this.#status.active || this.#client.isBusyWith(range)) return;
-    if (range.offset < VISITED_BYTES) this.#breakSeals();
+    if (range.offset < HEAD_BYTES) this.#breakSeals();
     const { data, acknowledge } = this.#ledger.beginWrite(range);
     await this.#request({
       name: 'write',
@@ -265,57 +291,81 @@ export class Run {
     });
   }
 
-  /** Only a visit that the mirror can notice, to a disk that it can do without. */
+  /** Leaves out only the visits that docs/promises.md lists under "Writes that bypass the mirror". */
   #visit(label: string, range: ByteRange): void {
     const member = this.#bay.member(label);
-    if (member === undefined || this.#bay.works(label) || member.visited !== null) return;
-    const hasOther = this.#lastServing.some((one) => one !== member && one.visited === null);
-    if (this.#nowMs >= member.sealedAtMs && hasOther) this.#bay.visit(member, range);
+    if (member === undefined || this.#bay.works(label) || !isUnvisited(member)) return;
+    const isInHead = range.offset < HEAD_BYTES;
+    if (this.#nowMs < (isInHead ? member.missedAtMs : member.unwatchedAtMs)) return;
+    if (isInHead && this.#nowMs >= member.sealedAtMs) member.visited = range;
+    else member.strayed = range;
+    const needed = this.#lastServing.some(isUnvisited) ? [] : this.#lastServing;
+    for (const { visited, strayed } of needed) this.#admitForeign(visited ?? strayed);
+    this.#bay.visit(member, range);
   }
 
-  /** The mirror knows the start of a disk only where it has no write that was not flushed. */
+  #admitForeign(range: ByteRange | null): void {
+    if (range !== null) this.#ledger.admitForeign(range);
+  }
+
   #unplug(label: string, how: readonly string[]): void {
-    const member = findServing(this.#moment).find((one) => one.label === label);
-    const isFlushed = this.#bay.disk(label).durable.size === 0 && this.#client.waiting.size === 0;
-    if (member !== undefined && isFlushed && this.#nowMs >= member.changedAtMs + NOTICE_MS) {
-      member.sealedAtMs = this.#nowMs + NOTICE_MS;
-    }
-    for (const served of this.#sealedAtServers()) {
-      if (served.label === label) served.sealedAtMs = this.#nowMs + NOTICE_MS;
-    }
-    this.#bay.unplug(label, how);
-  }
-
-  /** A leg server records the start of its disk only when it sees it leave; docs/promises.md has that limit. */
-  #sealedAtServers(): Member[] {
     const bay = this.#bay;
-    return bay.members.filter(
-      ({ label, sealedAtMs }) => bay.isServed && bay.works(label) && Number.isFinite(sealedAtMs),
-    );
+    const member = bay.member(label);
+    const isWatched = bay.isServed || this.#status.active;
+    if (member !== undefined && isWatched && bay.isHeld(label) && !member.isOut) {
+      member.missedAtMs = this.#nowMs + NOTICE_MS;
+      // A log in etcd has no comparison for a doubt.
+      const isCompared = bay.layout.legs !== 'etcd';
+      if (isCompared) member.unwatchedAtMs = member.missedAtMs + UNWATCHED_MS;
+      const isFlushed = bay.disk(label).durable.size === 0 && this.#client.waiting.size === 0;
+      const isServing = !this.#status.active || findServing(this.#moment).includes(member);
+      const isSettled = this.#nowMs >= member.changedAtMs + NOTICE_MS;
+      if (isFlushed && isServing && isSettled) member.sealedAtMs = member.missedAtMs;
+    }
+    // It may have writes of an earlier daemon in its cache, and any disk that returns may be this one.
+    const isUnflushed = member !== undefined && this.#nowMs < member.changedAtMs + FIRST_FLUSH_MS;
+    this.#ledger.hasTimedOut ||= isUnflushed && bay.layout === LAYOUTS['bare-usb'];
+    bay.unplug(label, how);
   }
 
-  /** For the disks whose departure the mirror may not have recorded yet. */
+  /** A write may be on its way to a disk whose departure the mirror has not recorded yet. */
   #breakSeals(): void {
     for (const member of this.#bay.members) {
-      if (member.sealedAtMs > this.#nowMs) member.sealedAtMs = Number.POSITIVE_INFINITY;
+      if (member.sealedAtMs > this.#nowMs) member.sealedAtMs = IN_USE.sealedAtMs;
     }
+  }
+
+  /** What the ending process has not recorded yet, it never will. */
+  #forgetUnrecorded(): void {
+    for (const member of this.#bay.members) {
+      if (member.missedAtMs > this.#nowMs) Object.assign(member, IN_USE);
+      if (member.unwatchedAtMs > this.#nowMs) member.unwatchedAtMs = IN_USE.unwatchedAtMs;
+    }
+  }
+
+  /** The mirror has flushed the disk, and no longer uses it. Its server still does. */
+  #seal(member: Member): void {
+    if (this.#bay.isServed) return;
+    Object.assign(member, { missedAtMs: this.#nowMs, sealedAtMs: this.#nowMs });
   }
 
   #crash(): void {
     const { scheduler } = this.#machine.kernel;
     const daemon = scheduler.processes.get(this.#status.pid ?? 0);
+    this.#mayHold = true;
     this.#endSession();
     if (daemon !== undefined) scheduler.endProcess(daemon);
   }
 
   async #restart(labels: readonly string[]): Promise<void> {
     this.#endSession();
-    for (const served of this.#sealedAtServers()) served.sealedAtMs = Number.POSITIVE_INFINITY;
+    this.#mayHold ||= this.#status.active || this.#bay.isServed;
+    this.#forgetUnrecorded();
     await this.#bay.restart(labels);
   }
 
   #endSession(): void {
-    this.#breakSeals();
+    if (!this.#bay.isServed) this.#forgetUnrecorded();
     this.#client.end();
     this.#ledger.giveUpUnflushed();
     this.#outageAtMs = null;
@@ -330,7 +380,7 @@ export class Run {
     const member = this.#bay.members[Number(words[3])];
     if (words[0] !== 'leg' || member === undefined || refusal !== null) return refusal;
     member.isOut = words[1] === 'fail';
-    if (member.isOut && serving.includes(member)) member.sealedAtMs = this.#nowMs;
+    if (member.isOut && serving.includes(member)) this.#seal(member);
     member.changedAtMs = this.#nowMs;
     return null;
   }
@@ -360,7 +410,7 @@ export class Run {
     const refusal = await this.#type(words, false);
     if (this.#nowMs > startMs + RETURN_MS) throw new Violation('wait', 'deactivate waits');
     if (refusal === null && serving.length > 0) this.#ledger.beginFlush()();
-    for (const member of refusal === null ? serving : []) member.sealedAtMs = this.#nowMs;
+    for (const member of refusal === null ? serving : []) this.#seal(member);
     this.#endSession();
     return refusal;
   }
@@ -374,7 +424,7 @@ export class Run {
     const isInDoubt =
       // A server may not have taken its disk back yet.
       (bay.isServed && bay.members.some(({ label }) => bay.works(label) && !bay.isHeld(label))) ||
-      bay.members.some(({ label, visited }) => visited !== null && bay.works(label)) ||
+      bay.members.some((one) => !isUntouched(one) && bay.works(one.label)) ||
       (bay.works(STRANGER) && !bay.members.every(({ label }) => bay.works(label)));
     if (!isInDoubt && [...this.#needed].every((one) => isUsable(bay, one)))
       throw new Violation('no service', `the activation is refused: ${refusal}`);
@@ -386,9 +436,7 @@ export class Run {
     for (const { label } of bay.members) await bay.plug(label);
     await this.#observe();
     for (let round = 0; !(await this.#awaitHealth()); round += 1) {
-      const { health, attention, active } = this.#status;
-      // Under another name, only its owner can tell a disk without a serial number from a clone.
-      if (!active && bay.layout.serial === null && attention.action.includes('PLACE')) return;
+      const { health, attention } = this.#status;
       const text = `the mirror stays ${health}: ${attention.status}; action: ${attention.action}`;
       if (round === ADVICE_ROUNDS_MAX) throw new Violation('advice', text);
       await this.#followAdvice(choice + round);
@@ -423,37 +471,64 @@ export class Run {
 
   /** The administrator has no new disk, keeps all legs, and gives up what another computer has written. */
   async #followAdvice(choice: number): Promise<void> {
-    const right = this.#lastServing.find(({ visited }) => visited === null) as Member;
-    const fill = (word: Word): string => {
-      if (typeof word === 'string') return word;
-      return word.placeholder === 'LEG' ? `${this.#bay.members.indexOf(right)}` : word.placeholder;
+    const bay = this.#bay;
+    const right = this.#findRight();
+    const isListed = ({ label }: Member): boolean =>
+      this.#status.legs.some(({ path }) => path === bay.placeOf(label));
+    const unlisted = [...right, ...bay.members].find((member) => !isListed(member));
+    const values: Record<string, string | undefined> = {
+      LEG: right[0] && bay.placeOf(right[0].label),
+      PLACE: unlisted && bay.placeOf(unlisted.label),
     };
+    const fill = (word: Word): string =>
+      typeof word === 'string' ? word : (values[word.placeholder] ?? word.placeholder);
     const isWanted = ([program, ...words]: string[]): boolean =>
       program === 'mirrorctl' &&
       !words.some((word) => UNWANTED.includes(word)) &&
       // That choice says that it gives up the writes which the leg has missed.
       !(this.#status.verdict.problem === 'leg-held' && words.includes('--source')) &&
-      !this.#prefersVisited(words);
+      !this.#prefersWrong(words, right);
     const ways = this.#status.advice
       .map(({ commands }) => commands.map((words) => words.map(fill)))
       .filter((lines) => lines.length > 0 && lines.every(isWanted));
     const way = ways[choice % ways.length] ?? [];
-    this.#note(`action: ${this.#status.attention.action}`);
-    for (const [, ...words] of way) {
-      if (words[0] === 'activate' && !words.includes('--detach')) words.push('--detach');
-      this.#transcript?.push(`  ${words.join(' ')}`);
-      const refusal = await this.#administer(words, true);
-      if (refusal !== null)
-        throw new Violation('advice', `\`${words.join(' ')}\` is advised, but refused: ${refusal}`);
-      await this.#observe();
-    }
+    const { attention } = this.#status;
+    this.#note(`action: ${attention.action}`);
+    const given = JSON.stringify([attention, way]);
+    if (way.length > 0 && this.#followed.has(given))
+      throw new Violation(
+        'advice',
+        `it has had no effect: ${attention.status}; ${attention.action}`,
+      );
+    this.#followed.add(given);
+    for (const [, ...words] of way) await this.#typeAdvised(words);
   }
 
-  #prefersVisited(words: readonly string[]): boolean {
+  async #typeAdvised(words: string[]): Promise<void> {
+    if (words[0] === 'activate' && !words.includes('--detach')) words.push('--detach');
+    this.#transcript?.push(`  ${words.join(' ')}`);
+    let refusal = await this.#administer(words, true);
+    // The disk that the owner has chosen lacks only writes that no client counts on.
+    if (refusal?.endsWith('add --yes')) refusal = await this.#administer([...words, '--yes'], true);
+    if (refusal !== null)
+      throw new Violation('advice', `\`${words.join(' ')}\` is advised, but refused: ${refusal}`);
+    await this.#observe();
+  }
+
+  /** The disks that the owner would choose after a look at each. */
+  #findRight(): Member[] {
+    const bay = this.#bay;
+    const hasAll = ({ label }: Member): boolean =>
+      this.#ledger.findLost([bay.contentOf(label)]) === null;
+    const complete = [...new Set([...this.#lastServing, ...bay.members])].filter(hasAll);
+    return complete.some(isUnvisited) ? complete.filter(isUnvisited) : complete;
+  }
+
+  #prefersWrong(words: readonly string[], right: readonly Member[]): boolean {
     const source = words.find((_, at) => /^--(source|from)$/.test(words[at - 1] ?? ''));
-    return this.#bay.members.some(
-      ({ label, visited }, index) =>
-        visited !== null && [`${index}`, this.#bay.placeOf(label)].includes(source ?? ''),
-    );
+    if (source === undefined) return false;
+    const paths = this.#status.legs.map(({ path }) => path);
+    const path = paths[Number(source)] ?? source;
+    return !paths.includes(path) || !right.some(({ label }) => this.#bay.placeOf(label) === path);
   }
 }

@@ -8,6 +8,7 @@
  *                                    unseen: a flush that has no pages to write succeeds
  *   plug DISK                        under the first name that is free
  *   visit DISK RANGE                 another computer writes to the unplugged disk
+ *   swap DISK DISK                   two unplugged disks go into each other's USB enclosure
  *   restart DISK…                    the power fails; these disks get their names in this order
  *   crash                            of the daemon
  *   sleep SECONDS
@@ -21,8 +22,8 @@ import { PAGE } from '../machine/files.ts';
 
 export const BEGINNING = 'disks ';
 export const SIZE_BYTES = 32 * PAGE;
-/** Another computer writes within the first of these, as a mount does. */
-export const VISITED_BYTES = 16 * PAGE;
+/** The mirror remembers the checksums of the first of these. A mount writes there. */
+export const HEAD_BYTES = 16 * PAGE;
 export const STRANGER = 'x';
 export const LEG_DISKS = ['a', 'b', 'c'];
 
@@ -31,6 +32,8 @@ export interface Layout {
   /** By default each disk has its own. */
   readonly serial?: string | null;
   readonly isPartitioned?: boolean;
+  /** The legs fill their disks, so that they have no labels. */
+  readonly isBare?: boolean;
   /** How the mirror names its legs; by default as `/dev/sda`. */
   readonly legs?: 'by-id' | 'served' | 'etcd';
 }
@@ -42,6 +45,9 @@ export const LAYOUTS: Readonly<Record<string, Layout>> = {
   usb: { bus: 'usb' },
   twins: { bus: 'usb', serial: '0123456789ABCDEF' },
   nameless: { bus: 'usb', serial: null },
+  bare: { bus: 'sata', isBare: true },
+  'bare-usb': { bus: 'usb', isBare: true },
   served: { bus: 'sata', legs: 'served' },
+  'bare-served': { bus: 'sata', legs: 'served', isBare: true },
   etcd: { bus: 'usb', legs: 'etcd' },
 };
