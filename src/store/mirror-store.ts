@@ -35,6 +35,8 @@ export interface MirrorStore {
   readonly shared: SharedStore | null;
   /** The current definition, which another machine may have changed. */
   readDefinition(): Promise<MirrorDefinition>;
+  /** The same, with the names that its disks have now, as the status shows them and a change uses them. */
+  readPresentNames?(): Promise<MirrorDefinition>;
   /** Takes no lock. Errors of the store itself are in the result. */
   read(): Promise<MirrorFacts>;
   /** Like `read`, but gives up legs and a log that do not respond within seconds. */

@@ -243,13 +243,18 @@ async function prepareResize(
 }
 
 /** `newFile`: see `ChangeRequest`. */
+async function presentDefinition(mirror: MirrorAccess): Promise<MirrorDefinition> {
+  const store = await mirror.store();
+  return await (store.readPresentNames?.() ?? store.readDefinition());
+}
+
 async function prepareInStore(
   mirror: MirrorAccess,
   named: NamedChange,
   newFile?: string,
 ): Promise<PlannedMirrorChange> {
   const store = await mirror.store();
-  const definition = await store.readDefinition();
+  const definition = await presentDefinition(mirror);
   const resolved = await resolveChange(mirror, definition, named);
   const { change } = resolved;
   const growLegs = named.change === 'resize' && named.growLegs === true;
@@ -454,7 +459,7 @@ function measureReadSpeed(fd: number, rangeBytes: number): number | null {
 /** Between the two plans an index can come to mean another leg, when a replacement ends. */
 async function withPlace(mirror: MirrorAccess, named: NamedChange): Promise<NamedChange> {
   if (named.change !== 'replaceLeg') return named;
-  const definition = await mirror.definition();
+  const definition = await presentDefinition(mirror);
   const old = resolveLegToReplace(definition, String(named.leg), mirror.caller.cwd);
   return { ...named, leg: formatPlace(old) };
 }

@@ -44,7 +44,7 @@ import { withoutHeld } from '../../schema/damage-record.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { readDisputed } from '../../state-dir/check-file.ts';
-import { readDefinition } from '../../state-dir/definition-file.ts';
+import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
@@ -56,6 +56,7 @@ import { planChange } from '../plan-change.ts';
 import { commitChange, removedLegs } from './commit-change.ts';
 import { labelInactive } from './label-inactive.ts';
 import { isAbsence } from './leave-out-legs.ts';
+import { followDisks } from './moved-legs.ts';
 import { findTentativeSums } from './read-facts.ts';
 import { readLogArea } from './read-log-device.ts';
 import { removeSideFile } from './side-file.ts';
@@ -97,6 +98,8 @@ export async function prepareInactiveChange(
 }
 
 interface InactiveMirror extends Omit<ChangeableMirror, 'openDevices'> {
+  /** See `FollowedDisks`. */
+  readonly bridge: StateFile | null;
   /** The legs that hold exactly what the mirror has written to them. */
   readonly proved: readonly LegPlace[];
   /** The paths of the legs that are a copy or an older state. */
@@ -113,8 +116,13 @@ async function readMirror(
   const read = readStateFile(paths, defined);
   if (!read.ok) throw read.error;
   await probeLegs(defined);
-  const examined = await examineLegs(defined);
-  const definition = await locateOfflineLegs(defined, read.value, examined);
+  const atOldNames = await examineLegs(defined);
+  const followed = await followDisks(
+    await locateOfflineLegs(defined, read.value, atOldNames),
+    read.value,
+  );
+  const { definition, bridge } = followed;
+  const examined = bridge === null ? atOldNames : await examineLegs(definition);
   const seen = withClearedLeg(definition, change);
   const found = withNewFile(seen, onlineLegsIn(seen, examined), newFile);
   const isMove = change.change === 'moveLeg';
@@ -123,13 +131,14 @@ async function readMirror(
     found[findLegIndex(definition, change.leg)] = moved;
   }
   const offline = offlineLegsIn(seen, examined);
-  const legs = recognizeLegs(seen, read.value, found, offline);
+  const legs = recognizeLegs(seen, followed.stateFile, found, offline);
   const { stateFile, outdated } = legs;
   if (outdated.length > 0 && !isMove) {
     throw new MirrorError('LEG_CHANGED', `${name}: ${outdated.join('; ')}`, { mirror: name });
   }
   return {
     definition,
+    bridge,
     stateFile: stateFile && withReleasedLeg(stateFile, change),
     proved: definition.legs.filter((_, leg) => !legs.blank.includes(legIndex(leg))),
     copies: definition.legs.flatMap(({ path }, leg) =>
@@ -175,11 +184,15 @@ function withNewFile(
 
 async function applyChange(
   paths: StatePaths,
-  { proved, copies }: InactiveMirror,
+  { bridge, proved, copies }: InactiveMirror,
   planned: PlannedChange,
   losses: readonly ContentLoss[],
 ): Promise<ChangePlan> {
   const { before, definition, stateFile, devices, fileGrowth, logGrowth } = planned;
+  if (bridge !== null) {
+    writeStateFile(paths, before.name, bridge);
+    writeDefinition(paths, before);
+  }
   if (definition.sizeBytes < before.sizeBytes) {
     new BackupFile(paths, before.name).storeLine(LINE_AFTER_SHRINKING);
     shrinkSums(paths, before.name, definition.sizeBytes);

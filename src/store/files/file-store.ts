@@ -24,7 +24,7 @@ import type {
   PreparedRemoval,
   RecognizedLeg,
 } from '../mirror-store.ts';
-import { recognizeLegAt } from './moved-legs.ts';
+import { readPresentNames, recognizeLegAt } from './moved-legs.ts';
 import { explainIfOutdated, findUnknownLegs } from './outdated-definition.ts';
 import { observeFacts, readFacts } from './read-facts.ts';
 
@@ -45,6 +45,10 @@ export class FileStore implements MirrorStore {
 
   async readDefinition(): Promise<MirrorDefinition> {
     return this.#definition;
+  }
+
+  readPresentNames(): Promise<MirrorDefinition> {
+    return readPresentNames(this.#paths, this.#definition);
   }
 
   read(): Promise<MirrorFacts> {

@@ -10,7 +10,12 @@ import {
   judgeLeg,
 } from '../../engine/identity/judge-leg.ts';
 import { recognizeLegs } from '../../engine/identity/recognize-legs.ts';
-import { findOnlineLegs } from '../../legs/examine-legs.ts';
+import {
+  examineLegs,
+  findOnlineLegs,
+  locateOfflineLegs,
+  probeLegs,
+} from '../../legs/examine-legs.ts';
 import { findRenamedDisk, isOfDisk } from '../../legs/identity/renamed-disks.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
@@ -60,6 +65,20 @@ export async function followDisks(
   }
   if (notes.length === 0) return unchanged;
   return { definition, bridge, stateFile: matchLegs(definition, bridge), notes };
+}
+
+/** See `MirrorStore.readPresentNames`. A daemon follows its disks itself. */
+export async function readPresentNames(
+  paths: StatePaths,
+  defined: MirrorDefinition,
+): Promise<MirrorDefinition> {
+  const isActive = findDaemon(paths, defined.name) !== null;
+  const stateFile = isActive ? null : findStateFile(paths, defined);
+  if (!stateFile?.legs.some(isOfDisk)) return defined;
+  await probeLegs(defined);
+  const located = await locateOfflineLegs(defined, stateFile, await examineLegs(defined));
+  const { definition, bridge } = await followDisks(located, stateFile);
+  return bridge === null ? defined : definition;
 }
 
 /** See `MirrorStore.recognizeLeg`. */

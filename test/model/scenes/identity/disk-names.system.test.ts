@@ -17,6 +17,19 @@ async function mirrorOn(legs: readonly string[], ...flags: string[]) {
 
 beforeEach(bootNewMachine);
 
+test('a change of an inactive mirror means the disks that the status shows', async () => {
+  const [first, second, stranger] = newDisks(3);
+  const { mirror, serials } = await mirrorOn([first.path, second.path]);
+  await mirror.do('deactivate', 'm');
+  stranger.medium.write(Buffer.alloc(KIB, 7), 0, false);
+  await reboot(stranger, second, first);
+  await mirror.do('leg', 'clear', 'm', '0', '--yes');
+  await mirror.do('leg', 'remove', 'm', '1', '--yes');
+  await mirror.activate();
+  expect(await serials()).toEqual(['SN1']);
+  expect(stranger.medium.writtenBytes).toBe(0);
+});
+
 test('a dead disk keeps its serial number over two boots that shift the names', async () => {
   const [dead, good, stranger] = newDisks(3);
   const { mirror, serials } = await mirrorOn([dead.path, good.path]);
