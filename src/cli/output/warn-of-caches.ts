@@ -30,8 +30,10 @@ const DECIDING_CHANGES: readonly MirrorChange['change'][] = [
   'replaceLeg',
 ];
 
+/** Most repairs find nothing, so only a known mismatch is a reason to stop the clients beforehand. */
 export async function warnBeforeRepair(environment: Environment, mirror: Mirror): Promise<void> {
-  warn(environment, mirror, await statusIfActive(mirror), 'before');
+  const status = await statusIfActive(mirror);
+  if (status?.mismatchedRegions) warn(environment, mirror, status, 'before');
 }
 
 /** A block that fails its checksum was never returned. A vote changes what reads return even without a repair. */
@@ -49,9 +51,7 @@ export async function warnBeforeChange(
   mirror: Mirror,
   { change }: MirrorChange,
 ): Promise<void> {
-  if (!DECIDING_CHANGES.includes(change)) return;
-  const status = await statusIfActive(mirror);
-  if (status?.mismatchedRegions) warn(environment, mirror, status, 'before');
+  if (DECIDING_CHANGES.includes(change)) await warnBeforeRepair(environment, mirror);
 }
 
 async function statusIfActive(mirror: Mirror): Promise<MirrorStatus | null> {

@@ -23,9 +23,16 @@ test.each([
   [3, 'check m --repair --yes'],
 ])('with %i legs, `%s` warns before and after the repair', async (legCount, line) => {
   const { notesOf } = await afterWrongRead(legCount);
+  await notesOf('check m');
   const notes = await notesOf(line);
   expect(notes).toMatch(BEFORE);
   expect(notes).toMatch(AFTER);
+});
+
+test('a repair that finds nothing does not warn', async () => {
+  const { notesOf } = await afterWrongRead(3);
+  expect(await notesOf('check m --repair --yes')).toMatch(AFTER);
+  expect(await notesOf('check m --repair --yes')).not.toContain('caches');
 });
 
 test('a check warns when a vote makes reads avoid a leg', async () => {
