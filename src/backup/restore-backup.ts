@@ -5,6 +5,7 @@ import { type ByteRange, type ByteRanges, between, bytesIn, endOf } from '../cor
 import { attempt, MirrorError } from '../core/errors.ts';
 import { formatLocalTime, parseMoment } from '../io/local-time.ts';
 import { pageAlignedBuffer } from '../io/syscalls/file-calls.ts';
+import { withBelievableTimes } from '../schema/clock.ts';
 import type { BackupDirectory } from './backup-directory.ts';
 import { type Backup, nameOf, timeOf, type UsableBackup } from './backup-series.ts';
 import { readBreak } from './broken-line.ts';
@@ -73,8 +74,9 @@ function findAt({ backups, path }: BackupDirectory, at: string, now: Date): Back
     const { reason } = latest.error.facts;
     throw unknown(`has the name ${at}, and it is no time such as ${examples}: ${reason}`);
   }
-  const earlier = backups.filter((backup) => msOf(backup) <= latest.value.getTime());
-  const found = earlier.sort((one, other) => msOf(one) - msOf(other)).at(-1);
+  const found = withBelievableTimes(backups, msOf, now.getTime()).findLast(
+    (backup) => msOf(backup) <= latest.value.getTime(),
+  );
   if (found !== undefined) return found;
   throw unknown(`was made until ${formatLocalTime(latest.value)} local time`);
 }

@@ -57,7 +57,8 @@ export class BackupJobs {
   readonly #announced = new Map<number, string>();
   #scheduled: ScheduledJob | null = null;
   #lastTask: ScheduledJob['task'] | null = null;
-  #sinceMs = Date.now();
+  /** See `BackupFacts`. By the monotonic clock, because the other one may be set after the activation. */
+  #sinceMs = performance.now();
   #busyAtMs = -Infinity;
   /** Until then a job waits for its disk. Null: the mirror does not serve yet. */
   #mountedByMs: number | null = null;
@@ -70,7 +71,7 @@ export class BackupJobs {
     this.#report = report;
     settings.onChange((current, before) => {
       if (SETTINGS.every((key) => current[key] === before[key])) return;
-      this.#sinceMs = Date.now();
+      this.#sinceMs = performance.now();
       this.#mountedByMs &&= 0;
       this.file.update({ pending: null });
       if (!current.backups || current['backup-to'] !== before['backup-to']) this.cancel();
@@ -81,7 +82,8 @@ export class BackupJobs {
     const { request, isReadOnly } = this.#activeStore;
     const running = this.#scheduled !== null || this.#announced.size > 0;
     const facts = { record: this.file.read(), settings: request.settings.current, isReadOnly };
-    return describeBackups({ ...facts, running, sinceMs: this.#sinceMs }, Date.now());
+    const sinceMs = Date.now() - (performance.now() - this.#sinceMs);
+    return describeBackups({ ...facts, running, sinceMs }, Date.now());
   }
 
   /** The process of a job in another container cannot be watched. */
@@ -103,7 +105,7 @@ export class BackupJobs {
   }
 
   /** Notices jobs that have died, and starts what is due. */
-  poll(): void {
+  poll(isClockRight: boolean): void {
     this.file.restore();
     void this.#thawLeft();
     const everyMs = this.#activeStore.request.settings.current['backup-every'] ?? Infinity;
@@ -113,7 +115,7 @@ export class BackupJobs {
       this.noteEnd(pid, failed('create', directory, 'its process was killed'));
     }
     const status = this.describe();
-    if (status?.directory == null || this.#scheduled !== null) return;
+    if (!isClockRight || status?.directory == null || this.#scheduled !== null) return;
     if ([...this.#announced.values()].includes(status.directory)) return;
     if (performance.now() - this.#busyAtMs < BUSY_PAUSE_MS) return;
     const { paths, name, mode } = this.#activeStore.request;

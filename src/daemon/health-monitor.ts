@@ -11,9 +11,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { command, step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
 import { sleep } from '../io/timers.ts';
-import { AlertRule } from '../schema/alert-rule.ts';
+import { AlertRule, REMIND_EVERY_MS } from '../schema/alert-rule.ts';
 import type { CheckReport } from '../schema/check-report.ts';
 import { isWithinHours } from '../schema/check-schedule.ts';
+import { isBeforeRelease } from '../schema/clock.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { Alert, HealthRecord } from '../schema/health-record.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
@@ -32,6 +33,7 @@ import {
   findPause,
   isCompleteCheck,
 } from './check/scheduled-checks.ts';
+import { ClockWatch } from './clock-watch.ts';
 import { ClusterWatch } from './cluster-watch.ts';
 import type { ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
 import { findAwayPaths, nameDisks, withTakenPaths } from './disk-names.ts';
@@ -80,6 +82,9 @@ export class HealthMonitor {
   readonly #rule = new AlertRule();
   readonly #records = new RecordErrors();
   readonly #turn: CheckTurn;
+  readonly #clock: ClockWatch;
+  /** By the monotonic clock: the last alert, or the activation. */
+  #quietSinceMs = performance.now();
   /** The texts of recent events that lost a leg, by its path. They count until the rule has decided. */
   #losses = new Map<string, string>();
   /** The last complete check of each other machine. */
@@ -102,6 +107,7 @@ export class HealthMonitor {
     this.#host = host;
     this.backups = new BackupJobs(activeStore, host.report);
     this.#turn = new CheckTurn(activeStore);
+    this.#clock = new ClockWatch(alerts.file);
     activeStore.request.settings.onChange(({ hooks }) => {
       alerts.hooks.current = hooks;
       alerts.file.update({ alertCommands: alerts.hooks.alertCommands });
@@ -166,6 +172,7 @@ export class HealthMonitor {
       trouble: this.alerts.trouble.read(),
       earlierErrors: this.incidents.earlierErrors,
       checkSchedule: describeSchedule(facts, Date.now()),
+      clockDoubt: this.#clock.lastingDoubt,
       interruptedRollback: this.#activeStore.clients.interruptedRollback,
       isRollingBack: findRollback(request.paths, request.name) !== null,
       recordErrors: this.#records.find(request.paths, table.definition),
@@ -249,7 +256,7 @@ export class HealthMonitor {
     file.update({
       isOpen: true,
       shouldBeActive: true,
-      firstActiveMs: firstActiveMs ?? Date.now(),
+      firstActiveMs: firstActiveMs ?? (isBeforeRelease(Date.now()) ? null : Date.now()),
       alertCommands: hooks.alertCommands,
       disks: nameDisks(this.#activeStore.table, disks),
     });
@@ -273,8 +280,9 @@ export class HealthMonitor {
     this.#judge(status, false);
     // Views are served only when `set` has applied `backups=on`.
     const { request, clients } = this.#activeStore;
-    if (!request.settings.isApplying && !clients.hasRollback) this.backups.poll();
-    await this.#followSchedule(status, mayCheck);
+    const isClockRight = this.#clock.look(status);
+    if (!request.settings.isApplying && !clients.hasRollback) this.backups.poll(isClockRight);
+    await this.#followSchedule(status, mayCheck && isClockRight);
   }
 
   async #followSchedule(status: MirrorStatus, mayCheck: boolean): Promise<void> {
@@ -301,6 +309,12 @@ export class HealthMonitor {
     return { ...condition, absence: condition.absence ?? { problems, isPlanned: false } };
   }
 
+  /** A clock that is set back, or set for the first time, only seems to show that a reminder is due. */
+  #hasDayPassed(last: Alert | null, nowMs: number): boolean {
+    const hasJumped = last !== null && (nowMs < last.atMs || isBeforeRelease(last.atMs));
+    return !hasJumped || performance.now() - this.#quietSinceMs >= REMIND_EVERY_MS;
+  }
+
   #judge(status: MirrorStatus, isLast: boolean): void {
     // The restart of a machine is no error of its leg, and counts only while it lasts.
     const away = status.log.type === 'etcd' ? status.legs.filter(isAway) : [];
@@ -312,7 +326,9 @@ export class HealthMonitor {
     if (this.#rule.isSettling && !isLast) return;
     this.#losses.clear();
     const news = this.incidents.findNews(nowMs);
-    if (reason === null && news.length === 0) return;
+    const isDue = reason === 'reminder' ? this.#hasDayPassed(alert, nowMs) : reason !== null;
+    if (!isDue && news.length === 0) return;
+    this.#quietSinceMs = performance.now();
     void this.alerts.send(withNews(status.name, condition, news), reason ?? 'incident', nowMs);
     this.incidents.recordAlert(nowMs);
   }

@@ -1,9 +1,9 @@
 /** Decides when the next scheduled check is due. Times are milliseconds of the wall clock. */
 
+import { AHEAD_MS_MAX } from './clock.ts';
+
 /** After a check that was stopped, paused or incomplete, unless checks are more frequent. */
 const POSTPONE_MS = 24 * 3_600_000;
-/** The clocks of machines differ. A time that is further ahead comes from a clock that was wrong. */
-const AHEAD_MS_MAX = 3_600_000;
 
 export interface CheckTimes {
   readonly everyMs: number;
@@ -15,7 +15,7 @@ export interface CheckTimes {
   readonly brokenOffMs: number | null;
 }
 
-/** A wrong clock causes a check too many, and never delays one. */
+/** Times in the future do not count. clock.ts decides whether they are wrong, or the clock is. */
 export function checkDueMs(times: CheckTimes, nowMs: number): number {
   const { everyMs, firstActiveMs, completeMs, brokenOffMs } = times;
   const after = (starts: readonly number[], waitMs: number): number[] =>

@@ -12,6 +12,7 @@ import {
   type ValueOf,
   withDefault,
 } from '../core/json-reader.ts';
+import { clockConflict } from './clock.ts';
 
 const health = oneOf('ok', 'degraded', 'failed', 'unknown');
 export type ReportedHealth = ValueOf<typeof health>;
@@ -63,6 +64,8 @@ export const healthRecord = object({
   uuid: nullable(text),
   /** The first activation, from which the first scheduled check is counted. */
   firstActiveMs: nullable(count),
+  /** Absent unless a record of the mirror is ahead of the clock. */
+  clockConflict: optional(clockConflict),
   /** True while a daemon serves the mirror, and after its crash. */
   isOpen: flag,
   /** True from an activation, also one that fails, until a deactivation. */
@@ -87,6 +90,7 @@ export type HealthRecord = ValueOf<typeof healthRecord>;
 export const NO_HEALTH_RECORD: HealthRecord = {
   uuid: null,
   firstActiveMs: null,
+  clockConflict: undefined,
   isOpen: false,
   shouldBeActive: false,
   deactivatedIn: null,

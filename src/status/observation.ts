@@ -19,6 +19,7 @@ import type { Departure } from '../io/removable/removable-disk.ts';
 import type { LegFault } from '../legs/examine-legs.ts';
 import type { PathTarget } from '../legs/identity/path-watch.ts';
 import type { CheckObstacle, CheckReport, CheckTally } from '../schema/check-report.ts';
+import type { ClockDoubt } from '../schema/clock.ts';
 import type { LegDamage } from '../schema/damage-record.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import type { HealthRecord } from '../schema/health-record.ts';
@@ -210,6 +211,8 @@ export interface MonitorFacts extends Pick<MirrorStatus, 'hooks' | 'checkSchedul
   /** Why files of the mirror in the state directory cannot be read; see record-errors.ts. */
   readonly recordErrors: readonly MirrorError[];
   readonly interruptedRollback: MirrorError | null;
+  /** Why the schedules have been waiting for the clock. */
+  readonly clockDoubt?: ClockDoubt | null;
   /** A rollback has begun to write. While it runs, that is no problem for the health. */
   readonly isRollingBack?: boolean;
   /** The files whose content is neither readable nor in memory. */

@@ -39,6 +39,7 @@ import {
   unreadableAttention,
   unusableLegAttention,
 } from './problem-texts.ts';
+import { clockAttention, overdueCheckAttention } from './schedule-problem.ts';
 import { isUnusable, spareAttention } from './spare-problem.ts';
 import type { ProblemText } from './verdict/verdict-words.ts';
 
@@ -329,6 +330,13 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
       attentionTo(recordErrors[0] ?? checkError),
     ),
   },
+  'clock-wrong': {
+    meaning:
+      'The clock is behind the last backup or check, or the release, so nothing is started by schedule.',
+    headline: 'The clock seems to be wrong',
+    step: 'set the clock of this machine',
+    describe: ofDaemon(clockAttention),
+  },
   'backup-job-failed': {
     meaning: 'The last job for the directory of `backup-to` has failed, or has found damage.',
     headline: 'The last backup job has failed',
@@ -340,6 +348,12 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
     headline: 'The backup is overdue',
     step: 'make a backup, and check the disk that takes it',
     describe: (seen) => findBackupProblem(seen, 'backup-overdue'),
+  },
+  'check-overdue': {
+    meaning: 'A check is due, but has not run within `check-hours` for two weeks.',
+    headline: 'The check is overdue',
+    step: 'run a check, and choose hours in which the machine is on',
+    describe: ofDaemon(overdueCheckAttention),
   },
   'swap-on-mirror': {
     meaning: 'When memory is short, Linux would swap the daemon out to its own mirror, and hang.',

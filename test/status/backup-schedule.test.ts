@@ -35,7 +35,7 @@ test('a missed job is due at the activation, and overdue only if an earlier one 
   expect(statusAt({ ...FIRST, pending }, now, now).overdue).toBe(true);
 });
 
-test('a clock that is set back delays no backup', () => {
+test('a backup with a time in the future delays no other one', () => {
   const now = START - 9 * DAY;
   expect([dueMs(FIRST, now), dueMs(NO_BACKUPS, now)]).toEqual([now, now]);
 });

@@ -270,6 +270,10 @@ const OF_BOTH = {
 const OF_DAEMON = {
   'requests-wait': inStore({ obstacle: { message: 'no answer from etcd', advice: [], leg: null } }),
   reloading: inStore({ isReloading: true }),
+  'clock-wrong': inFacts({ clockDoubt: { before: 'release' } }),
+  'check-overdue': inFacts({
+    checkSchedule: { dueAt: '2027-01-01T00:00:00Z', hours: '22:00-06:00', overdue: true },
+  }),
   'state-file-unwritable': inStore({ stateError: failure('STATE_WRITE_FAILED', 'no state') }),
   'device-stalled': inEngine({ stalled: [0] }),
   'log-failed': inEngine({ logFailed: true, logFailure: 'EIO' }),

@@ -12,6 +12,9 @@ import type { CheckSchedule } from '../../schema/status/hooks-and-schedule.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { CheckRequest } from '../control/protocol/messages.ts';
 
+/** A check is overdue if its hours have not let it begin or go on for this long. */
+const OVERDUE_MS = 14 * 24 * 3_600_000;
+
 export interface ScheduleFacts {
   readonly report: CheckReport | null;
   /** Null: no checks are scheduled. */
@@ -49,7 +52,13 @@ export function describeSchedule(facts: ScheduleFacts, nowMs: number): CheckSche
     everySeconds: everyMs === null ? null : everyMs / 1000,
     dueAt: dueMs === null ? null : new Date(dueMs).toISOString(),
     hours: formatHours(hours),
+    overdue: isOverdue(facts, dueMs, nowMs) || undefined,
   };
+}
+
+function isOverdue({ report, hours }: ScheduleFacts, dueMs: number | null, nowMs: number): boolean {
+  const workedMs = report === null ? 0 : Date.parse(report.updatedAt);
+  return hours !== null && dueMs !== null && nowMs > Math.max(dueMs, workedMs) + OVERDUE_MS;
 }
 
 function formatHours(hours: DailyHours | null): string | undefined {
@@ -88,7 +97,7 @@ export function findDueCheck(status: MirrorStatus, nowMs: number): CheckRequest 
     return null;
   // Without a leg no check is complete, so it would be repeated each day.
   const endedMs = status.check?.state === 'finished' ? Date.parse(status.check.updatedAt) : 0;
-  const isRecent = nowMs - endedMs < (checkSchedule?.everySeconds ?? 0) * 1000;
+  const isRecent = Math.abs(nowMs - endedMs) < (checkSchedule?.everySeconds ?? 0) * 1000;
   if (isRecent && good.length < legs.length) return null;
   const whole = { first: 0, end: regionCount };
   return {

@@ -75,6 +75,8 @@ function findTopics(status: MirrorStatus): Topic[] {
       : []),
     ...topic('checksums', checksums?.problem ?? '', 'checksums-unwritable', 'checksums-missing'),
     ...topic('writes', 'writes wait or fail', 'writes-blocked', 'legs-full'),
+    ...topic('clock', 'the clock seems to be wrong', 'clock-wrong'),
+    ...topic('check', 'the check is overdue', 'check-overdue'),
     ...topic('disk', 'its disk or service does not work', 'disk-dead'),
     ...topic(
       'records',

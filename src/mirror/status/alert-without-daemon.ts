@@ -3,6 +3,7 @@
  * hangs, test the hooks, and acknowledge incidents.
  */
 
+import os from 'node:os';
 import { type CommandWords, command, step, withRetriesAs } from '../../core/advice.ts';
 import { attempt, EXIT, expected, MirrorError } from '../../core/errors.ts';
 import { type Condition, conditionOf, withoutDaemon } from '../../daemon/events/alert-text.ts';
@@ -13,7 +14,8 @@ import { CRASHED, type Notice, notice } from '../../daemon/events/event-text.ts'
 import { Incidents } from '../../daemon/events/incidents.ts';
 import { followLegs } from '../../daemon/renamed-legs.ts';
 import { sleep } from '../../io/timers.ts';
-import { findAlertReason } from '../../schema/alert-rule.ts';
+import { findAlertReason, REMIND_EVERY_MS } from '../../schema/alert-rule.ts';
+import { isBeforeRelease } from '../../schema/clock.ts';
 import type { Hook } from '../../schema/settings/setting-table.ts';
 import { stepsOrText } from '../../schema/status/advice-step.ts';
 import type { HookTest, SentAlert } from '../../schema/status/hooks-and-schedule.ts';
@@ -302,5 +304,7 @@ async function sendIfDue(
 ): Promise<SentAlert[] | null> {
   const nowMs = caller.now().getTime();
   const reason = findAlertReason(alerts.file.read().alert, condition, nowMs);
+  const awaitsClock = isBeforeRelease(nowMs) && os.uptime() * 1000 < REMIND_EVERY_MS;
+  if (reason === 'reminder' && awaitsClock) return null;
   return reason && (await alerts.send(condition, reason, nowMs));
 }

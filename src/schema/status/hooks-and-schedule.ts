@@ -48,5 +48,7 @@ export const checkSchedule = object({
   dueAt: nullable(text),
   /** The setting `check-hours`, as 22:00-06:00. Absent: any time. */
   hours: optional(text),
+  /** True if the check is due, but has not run within its hours for two weeks. Otherwise absent. */
+  overdue: optional(flag),
 });
 export type CheckSchedule = ValueOf<typeof checkSchedule>;

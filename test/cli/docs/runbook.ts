@@ -95,6 +95,13 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
     remedy:
       'Remove the cause, such as an unmounted disk. The job is repeated within an hour. After damage, follow `mirrorctl backup verify /backup/m0`.',
   },
+  'clock-wrong': {
+    remedy:
+      'Set the clock. If it is right, and [was ahead before](operating.md#a-wrong-clock), the schedules go on after a day.',
+  },
+  'check-overdue': {
+    remedy: 'Run `mirrorctl check m0`, and choose hours in which the machine is on.',
+  },
   'backup-overdue': {
     remedy:
       'Activate the mirror. If a job is still running, check that its disk answers, or raise `backup-every`.',

@@ -13,7 +13,9 @@ import { Scheduler } from './scheduler.ts';
 export const UID = 1000;
 /** The working directory of all processes. */
 export const HOME = '/mnt';
-export const BOOT_MS = Date.parse('2026-01-05T12:00:00Z');
+export const BOOT_MS = Date.parse('2027-01-04T12:00:00Z');
+export const wallClockMs = ({ nowMs, clockErrorMs }: Scheduler): number =>
+  Math.floor(BOOT_MS + nowMs + clockErrorMs);
 
 const FIRST_DESCRIPTOR = 3;
 const BOOT_ID = '/proc/sys/kernel/random/boot_id';
@@ -120,7 +122,7 @@ export class Kernel {
   }
 
   touch(file: File): void {
-    const nowNs = BigInt(Math.floor(BOOT_MS + this.scheduler.nowMs)) * 1_000_000n;
+    const nowNs = BigInt(wallClockMs(this.scheduler)) * 1_000_000n;
     this.#lastTimeNs = nowNs > this.#lastTimeNs ? nowNs : this.#lastTimeNs + 1n;
     file.mtimeNs = this.#lastTimeNs;
   }

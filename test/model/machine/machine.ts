@@ -19,7 +19,7 @@ import { Disks } from './disks.ts';
 import { EtcdServer } from './etcd-server.ts';
 import { OpenFile, systemError } from './files.ts';
 import { grpcModules } from './grpc.ts';
-import { BOOT_MS, HOME, Kernel, UID } from './kernel.ts';
+import { HOME, Kernel, UID, wallClockMs } from './kernel.ts';
 import { addressOf, Network } from './network.ts';
 import { nodeFs } from './node-fs.ts';
 import { nodeNet } from './node-net.ts';
@@ -180,7 +180,7 @@ export class Machine {
       columns: () => 80,
       stderrColumns: () => 80,
       rows: () => Number.POSITIVE_INFINITY,
-      now: () => new Date(BOOT_MS + this.kernel.scheduler.nowMs),
+      now: () => new Date(wallClockMs(this.kernel.scheduler)),
       sleep: async (delayMs) => void (await this.#timers.setTimeout(delayMs)),
       confirm: async (question) => answer?.(question) ?? false,
       prompt: async () => '',

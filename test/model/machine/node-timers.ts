@@ -1,12 +1,12 @@
 /** The timers and clocks of Node.js on the simulated machine. */
-import { BOOT_MS } from './kernel.ts';
+import { wallClockMs } from './kernel.ts';
 import type { Scheduler, Task } from './scheduler.ts';
 
 type Callback = (...parameters: unknown[]) => void;
 
 export function timeGlobals(scheduler: Scheduler) {
   const cancel = (task: Task): void => scheduler.cancel(task);
-  const now = (): number => Math.floor(BOOT_MS + scheduler.nowMs);
+  const now = (): number => wallClockMs(scheduler);
   return {
     setTimeout: (run: Callback, delayMs = 0, ...parameters: unknown[]) =>
       scheduler.after(Math.max(1, delayMs), () => run(...parameters)),

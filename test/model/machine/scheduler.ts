@@ -56,6 +56,8 @@ export class Task {
 
 export class Scheduler {
   nowMs = 0;
+  /** By how much the wall clock is ahead. Timers do not follow it. */
+  clockErrorMs = 0;
   /** Timers are late by up to this time, as on a busy machine. Long waits then need fewer ticks. */
   slackMs = 0;
   readonly processes = new Map<number, Process>();
@@ -75,6 +77,7 @@ export class Scheduler {
     this.errors.length = 0;
     this.#lastPid = 100;
     this.nowMs = nowMs;
+    this.clockErrorMs = 0;
     this.current = IDLE;
   }
 

@@ -34,6 +34,8 @@ const TESTED_ELSEWHERE = [
   'remote-daemon-silent',
   'requests-wait',
   'state-file-unwritable',
+  'clock-wrong',
+  'check-overdue',
   'checksums-unwritable',
   'legs-full',
   'disk-dead',
