@@ -23,7 +23,7 @@ import { describeChoice } from '../engine/activation/activation-plan.ts';
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { ABANDONED } from '../io/timed-backend.ts';
-import { countUncompared } from '../schema/check-report.ts';
+import { countUncompared, unrepairedIn } from '../schema/check-report.ts';
 import { namesBytes } from '../schema/damage-record.ts';
 import { type LegDefinition, logPlaceOf, type MirrorDefinition } from '../schema/definition.ts';
 import { commandToAwaitCopy } from '../schema/status/wait-advice.ts';
@@ -369,7 +369,7 @@ export function mismatchAttention(seen: Observation): Attention | null {
   return activateIfLegIsGone(seen, {
     status: `the legs differ in ${formatAmount(regions, definition)}, which are read from ${source}${formatFindings(seen)}`,
     action: [
-      ...(canJudge
+      ...(mayRepairDecide(seen)
         ? [
             step(
               'to repair what checksums or a vote decide: ',
@@ -385,6 +385,13 @@ export function mismatchAttention(seen: Observation): Attention | null {
       actionToLook(seen, 'the version of a leg', command`LEG`),
     ],
   });
+}
+
+/** A check with checksums names the wrong legs. It cannot if they differed before there were any. */
+function mayRepairDecide({ definition, check }: Observation): boolean {
+  if (unrepairedIn(check).some(({ rightLegs }) => rightLegs.length > 0)) return true;
+  const hasTriedVote = check?.repairs === true && check.state === 'finished';
+  return definition.legs.length >= VOTERS_MIN && !hasTriedVote;
 }
 
 function formatFindings({ check }: Observation): string {

@@ -76,15 +76,22 @@ export function isCompleteCheck({ event, fields }: EngineEvent): boolean {
   return event === 'check-finished' && complete === 'yes';
 }
 
-function isIdle({ activity, health, inSyncRegions, check }: MirrorStatus): boolean {
+export function isIdle({ activity, health, inSyncRegions, check }: MirrorStatus): boolean {
   const isWaiting = check?.waitsFor !== undefined;
   return activity === 'idle' && !isWaiting && health !== 'failed' && inSyncRegions !== null;
+}
+
+/** The check that computes new checksums begins before one is due, and may be paused outside its hours. */
+function isCheckDue({ check, checkSchedule }: MirrorStatus, nowMs: number): boolean {
+  if (checkSchedule?.dueAt == null) return false;
+  const isPausedByHours = check?.state === 'paused' && check.scheduled === true;
+  return isPausedByHours || Date.parse(checkSchedule.dueAt) <= nowMs;
 }
 
 /** Continues a paused check of all regions, and never repairs. Null: none is due or possible. */
 export function findDueCheck(status: MirrorStatus, nowMs: number): CheckRequest | null {
   const { checkSchedule, legs, nodes, standbys, regionCount } = status;
-  const isDue = Date.parse(checkSchedule?.dueAt ?? '') <= nowMs;
+  const isDue = isCheckDue(status, nowMs);
   const good = legs.filter(({ letter, outOfSyncRegions }) => letter !== 'D' && !outOfSyncRegions);
   // All machines see the same list, so one of them checks.
   const users = nodes.filter(
@@ -99,10 +106,16 @@ export function findDueCheck(status: MirrorStatus, nowMs: number): CheckRequest 
   const endedMs = status.check?.state === 'finished' ? Date.parse(status.check.updatedAt) : 0;
   const isRecent = Math.abs(nowMs - endedMs) < (checkSchedule?.everySeconds ?? 0) * 1000;
   if (isRecent && good.length < legs.length) return null;
-  const whole = { first: 0, end: regionCount };
+  return scheduledCheck(regionCount);
+}
+
+type PlainCheck = Extract<CheckRequest, { ask: 'startCheck' }> & { readonly repairFrom: null };
+
+export function scheduledCheck(regionCount: number): PlainCheck {
   return {
     ask: 'startCheck',
-    ...whole,
+    first: 0,
+    end: regionCount,
     repairFrom: null,
     throttle: null,
     repairs: undefined,

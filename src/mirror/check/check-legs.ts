@@ -8,7 +8,7 @@
  */
 
 import { command, step } from '../../core/advice.ts';
-import { MirrorError } from '../../core/errors.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
 import { isRepair, isSameCheck, isUnfinished } from '../../daemon/check/check-recorder.ts';
 import type { CheckRequest } from '../../daemon/control/protocol/messages.ts';
 import { VOTERS_MIN } from '../../engine/checksums/judge-blocks.ts';
@@ -114,7 +114,10 @@ export class MirrorCheck {
     return await (await import('./check-inactive.ts')).planRepair(this.#mirror, request);
   }
 
-  /** Joins a running check with the same regions and repair; the daemon refuses a different one. */
+  /**
+   * Joins a running check with the same regions and repair. A different one is stopped if it is
+   * scheduled; otherwise the daemon refuses.
+   */
   async start(request: AllowedCheck): Promise<void> {
     const { throttle, anew, repairFrom } = request;
     if (repairFrom !== null) await this.#refuseOtherLeg(repairFrom);
@@ -123,9 +126,14 @@ export class MirrorCheck {
       return;
     }
     const running = await this.currentReport();
-    if (running?.state !== 'running' || !isSameCheck(running, request) || anew)
-      await this.#mirror.ask(request, 'done');
-    else if (throttle !== null) await this.control({ ask: 'throttleCheck', throttle });
+    const isRunning = running?.state === 'running';
+    if (isRunning && isSameCheck(running, request) && !anew) {
+      if (throttle !== null) await this.control({ ask: 'throttleCheck', throttle });
+      return;
+    }
+    // It may have ended meanwhile.
+    if (isRunning && running.scheduled) await this.control({ ask: 'stopCheck' }).catch(expected);
+    await this.#mirror.ask(request, 'done');
   }
 
   /**

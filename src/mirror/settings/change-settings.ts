@@ -53,6 +53,7 @@ import { prepareTarget } from '../backup/backup-target.ts';
 import { readCopies, withTentativeSums } from '../changes/find-last-copies.ts';
 import { ANSWER_MS_MAX, askWaiting } from '../daemon-connection.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
+import { computeChecksums } from './compute-checksums.ts';
 import { refuseMissingUnits } from './refuse-missing-units.ts';
 
 const LOCK_POLL_MS = 20;
@@ -104,7 +105,7 @@ export async function changeSettings(
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
     const daemon = await askDaemon(mirror, null);
-    const reportWith = (answer: DaemonAnswer, ofLabels: readonly string[] = []): SettingsReport => {
+    const reportWith = (answer: DaemonAnswer, notes: readonly string[] = []): SettingsReport => {
       const { settings, warnings } = report(plan.definition, after, answer, changes);
       const unused = findSettingsWithoutEffect(change.pairs, settings, plan.definition);
       return {
@@ -115,7 +116,7 @@ export async function changeSettings(
           ...unused,
           ...ofTarget,
           ...findSharedKeys(plan),
-          ...ofLabels,
+          ...notes,
           ...warnings,
         ],
       };
@@ -136,11 +137,22 @@ export async function changeSettings(
     const ofLabels = daemon === 'none' && !shared ? await labelProtections(mirror, plan) : [];
     const keys = changes.map(({ key }) => key);
     const limitMs = daemon === 'silent' ? ANSWER_MS_MAX : APPLY_MS_MAX;
-    return reportWith(await askDaemon(mirror, keys, limitMs), ofLabels);
+    const answer = await askDaemon(mirror, keys, limitMs);
+    const ofSums = await computeNewSums(mirror, plan, answer);
+    return reportWith(answer, [...ofLabels, ...ofSums]);
   } finally {
     prepared?.close();
     lock?.release();
   }
+}
+
+async function computeNewSums(
+  mirror: MirrorAccess,
+  { definition, before, after }: SettingsPlan,
+  daemon: DaemonAnswer,
+): Promise<string[]> {
+  const areNew = settingsOf(after).checksums && !settingsOf(before).checksums;
+  return areNew && daemon !== 'silent' ? await computeChecksums(mirror, definition) : [];
 }
 
 /** As far as the legs can be written now; the next activation labels them in any case. Returns warnings. */

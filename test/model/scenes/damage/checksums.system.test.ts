@@ -46,8 +46,8 @@ test('checksums are switched on and off while a client is connected, and follow 
   const { mirror, client, data, legs, sumsFile } = await summedMirror(2, []);
   expect(await mirror.status()).toMatchObject({ checksums: null });
   await mirror.do('set', 'm', 'checksums=on');
-  expect((await mirror.status()).checksums).toMatchObject({ coveredBytes: 0 });
-  await mirror.do('check', 'm');
+  await mirror.do('wait', 'm', '--until', 'idle');
+  expect((await mirror.status()).checksums).toMatchObject({ coveredBytes: SIZE });
   await mirror.do('resize', 'm', '6M', '--grow-legs');
   await mirror.inSync();
   expect((await mirror.status()).checksums).toMatchObject({ coveredBytes: 6 * MIB });
@@ -57,6 +57,45 @@ test('checksums are switched on and off while a client is connected, and follow 
   expect(fs.existsSync(sumsFile)).toBe(false);
   await client.write(0, data);
   expect(await mirror.status()).toMatchObject({ checksums: null, health: 'ok' });
+});
+
+test('checksums that are turned on for an inactive mirror are computed after its activation', async () => {
+  const { mirror } = await summedMirror(2, []);
+  await mirror.do('deactivate', 'm', '--yes');
+  await mirror.do('set', 'm', 'checksums=on');
+  await mirror.do('activate', 'm', '--detach');
+  await mirror.do('wait', 'm', '--until', 'idle');
+  expect((await mirror.status()).checksums).toMatchObject({ coveredBytes: SIZE });
+});
+
+test('the first advice for a mismatch that is older than the checksums repairs it', async () => {
+  const { mirror, legs } = await summedMirror(2, []);
+  damage(legs[1], BLOCK);
+  await mirror.run('check', 'm');
+  await mirror.do('set', 'm', 'checksums=on');
+  await mirror.do('wait', 'm', '--until', 'idle');
+  const [, words = ''] = /mirrorctl ([^;]*)/.exec((await mirror.status()).attention.action) ?? [];
+  await mirror.run(...words.replace('LEG', '0').split(' '), '--yes');
+  await mirror.inSync();
+  expect((await mirror.status()).health).toBe('ok');
+});
+
+test('a repair takes the place of the check that computes the checksums', async () => {
+  const { mirror, legs } = await summedMirror(2, []);
+  damage(legs[1], BLOCK);
+  await mirror.run('check', 'm');
+  await mirror.do('deactivate', 'm', '--yes');
+  await mirror.do('set', 'm', 'checksums=on');
+  // On a mirror of this size, the check would end at once.
+  const file = `${mirror.stateDir}/m.check`;
+  const ordered = JSON.parse(fs.readFileSync(file, 'utf8'));
+  fs.writeFileSync(file, JSON.stringify({ ...ordered, throttle: { bytesPerSecond: 16_384 } }));
+  await mirror.do('activate', 'm', '--detach');
+  expect((await mirror.status()).check).toMatchObject({ state: 'running', scheduled: true });
+  await mirror.run('check', 'm', '--repair', '--from', '0', '--yes');
+  await mirror.inSync();
+  expect(fs.readFileSync(legs[1]).equals(fs.readFileSync(legs[0]))).toBe(true);
+  expect((await mirror.status()).health).toBe('ok');
 });
 
 test('three legs without checksums outvote one; reads avoid it, and a repair needs no source', async () => {
