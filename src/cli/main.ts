@@ -29,6 +29,7 @@ import { type Environment, expandHome } from './environment.ts';
 import {
   formatCommandHelp,
   formatCommandList,
+  formatFirstHelp,
   formatUsage,
   readVersion,
 } from './output/help-text.ts';
@@ -61,19 +62,23 @@ async function dispatch(
 
   const { flags } = parseArguments(found.rest, GLOBAL_FLAGS);
   if (flags.has('version')) return printVersion(environment, flags);
-  if (flags.has('help')) {
-    const [listed, scope] =
-      found.kind === 'group'
-        ? [commandsOfGroup(found.name, table), 'group' as const]
-        : [table, 'all' as const];
-    environment.print(formatCommandList(listed, scope, flags.has('json'), environment.columns()));
+  const [asksHelp, asJson] = [flags.has('help'), flags.has('json')];
+  if (found.kind === 'group') {
+    const members = commandsOfGroup(found.name, table);
+    if (asJson && !asksHelp) throw missingCommand(found.name, members);
+    environment.print(formatCommandList(members, asJson, environment.columns()));
+    // A script whose subcommand is an empty variable must still fail.
+    return asksHelp ? EXIT.ok : EXIT.usage;
+  }
+  if (asksHelp) {
+    const columns = environment.columns();
+    environment.print(
+      asJson ? formatCommandList(table, true, columns) : formatFirstHelp(table, columns),
+    );
     return EXIT.ok;
   }
   const overview = table.find(({ name }) => name === OVERVIEW);
-  if (found.kind === 'group' || overview === undefined) {
-    const group = found.kind === 'group' ? found.name : '';
-    throw missingCommand(group, group === '' ? table : commandsOfGroup(group, table));
-  }
+  if (overview === undefined) throw missingCommand('', table);
   return await runCommand(overview, found.rest, environment, table);
 }
 
@@ -232,6 +237,8 @@ function unknownCommand(name: string, table: readonly CommandEntry[]): MirrorErr
   const meant = [OTHER_NAMES.get(name), ...known.filter((one) => one.endsWith(` ${name}`))];
   const near = meant.find((one) => known.includes(one ?? '')) ?? nearestWord(name, known);
   const hint =
-    near === null ? 'to list all commands: mirrorctl --help' : `did you mean: mirrorctl ${near}`;
+    near === null
+      ? 'to list all commands: mirrorctl help --all'
+      : `did you mean: mirrorctl ${near}`;
   return new MirrorError('USAGE', `unknown command: ${name}`, { command: name }, hint);
 }

@@ -113,10 +113,9 @@ test('a flag of a command must come after its name', async () => {
 test.each([
   [['lok'], 'unknown command: lok [USAGE]; did you mean: mirrorctl look'],
   [['sea', 'x'], 'unknown command: sea [USAGE]; did you mean: mirrorctl see'],
-  [['explode'], 'unknown command: explode [USAGE]; to list all commands: mirrorctl --help'],
-  [['log'], 'missing subcommand of log [USAGE]; use log dump, log verify'],
+  [['explode'], 'unknown command: explode [USAGE]; to list all commands: mirrorctl help --all'],
   [['log', 'dmp'], 'unknown command: log dmp [USAGE]; did you mean: mirrorctl log dump'],
-  [['overveiw'], 'unknown command: overveiw [USAGE]; to list all commands: mirrorctl --help'],
+  [['overveiw'], 'unknown command: overveiw [USAGE]; to list all commands: mirrorctl help --all'],
   [['look'], 'missing argument: NAME [USAGE]; usage: mirrorctl look NAME [NAME]'],
   [['look', 'a', 'b', 'c'], 'unexpected argument: c [USAGE]; usage: mirrorctl look NAME [NAME]'],
   [['look', ''], 'empty argument [USAGE]; usage: mirrorctl look NAME [NAME]'],
@@ -125,6 +124,12 @@ test.each([
 ])('%j is a usage error with a hint', async (words, line) => {
   const { code, out, aside } = await run(...words);
   expect({ code, out, aside }).toEqual({ code: 64, out: '', aside: `mirrorctl: ${line}\n` });
+});
+
+test('the name of a group alone shows its help, and fails', async () => {
+  expect(await run('log')).toEqual({ ...(await run('log', '--help')), code: 64 });
+  const { error } = JSON.parse((await run('log', '--json')).out);
+  expect(error).toMatchObject({ code: 'USAGE', message: 'missing subcommand of log' });
 });
 
 test('without a command main runs the overview', async () => {
@@ -148,8 +153,6 @@ test('--help works in any position and before arguments are checked', async () =
   );
   expect((await run('--help', 'look')).out).toBe(out);
   expect((await run('-h', 'look', 'a', 'b', 'c')).out).toBe(out);
-  expect((await run('--help')).out).toMatch(/ {2}look +Do look\n/);
-  expect((await run('--help')).out).not.toContain('overview');
   expect((await run('log', '--help')).out).toMatch(/ {2}log dump +Do log dump\n/);
   expect((await run('log', '--help')).out).not.toContain('Do look');
 });

@@ -121,7 +121,7 @@ test.each<[string, number]>([
 
 test('a command fails if only a part of its output can be written', async () => {
   const bench = new Bench();
-  const { exitCode, stderr } = await redirected(bench, '--help', 'help.txt', 'ulimit -f 1');
+  const { exitCode, stderr } = await redirected(bench, 'help --all', 'help.txt', 'ulimit -f 1');
   expect({ exitCode, stderr }).toEqual({
     exitCode: 74,
     stderr: expect.stringContaining('cannot write the output: file too large (EFBIG)'),

@@ -24,6 +24,7 @@ export const BACKUP_DIRECTORY: Argument = {
 export const BACKUPS: Argument = {
   ...BACKUP_DIRECTORY,
   help: 'directory of the backups, or the name of a mirror that has backup-to',
+  orMirror: true,
 };
 
 /** For the commands that add legs to a mirror. */

@@ -133,9 +133,9 @@ function candidatesFor(
   const paths = locateMirror({ stateDir: line.stateDir, ...location }, null);
   const legs = isLeg(expected) ? legCandidates(paths, line) : [];
   if (legs.some(([path]) => path.startsWith(typed))) return legs;
+  const mirrors = takesMirror(expected) ? listMirrors(paths) : [];
+  if (mirrors.some((name) => name.startsWith(typed))) return mirrors.map((name) => [name, '']);
   switch (expected?.completes) {
-    case 'mirror':
-      return listMirrors(paths).map((name) => [name, '']);
     case 'command':
       return commandCandidates(args.join(' '), table);
     case 'setting':
@@ -147,6 +147,10 @@ function candidatesFor(
     default:
       return [];
   }
+}
+
+function takesMirror(expected: Argument | Flag | null): boolean {
+  return expected !== null && (expected.completes === 'mirror' || 'orMirror' in expected);
 }
 
 function isLeg(expected: Argument | Flag | null): boolean {

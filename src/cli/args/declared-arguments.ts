@@ -11,6 +11,8 @@ export interface Argument {
   /** `Infinity` without a limit. */
   readonly max: number;
   readonly completes: Completes;
+  /** The name of a mirror may stand here, too. */
+  readonly orMirror?: true;
   readonly choices?: readonly string[];
 }
 

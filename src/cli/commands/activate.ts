@@ -36,6 +36,7 @@ import type { Command, CommandEntry } from '../command.ts';
 import { Foreground, TUI_FLAGS, wantsDashboard } from '../dashboard/foreground.ts';
 import type { Environment } from '../environment.ts';
 import {
+  announceDashboard,
   announceForeground,
   announceServing,
   announceStandby,
@@ -229,6 +230,7 @@ async function detach(
   );
   printNotes(environment, notes);
   printExports(environment, flags, exports);
+  announceDashboard(environment, flags, mirror.name);
   return EXIT.ok;
 }
 
@@ -298,6 +300,7 @@ function createHost(
     announceWaitEnded: () => printNotes(environment, [formatWaitEnded(name)]),
     announceServing(serving, parent) {
       announceServing(environment, flags, serving, parent);
+      if (dashboardTable === null) announceDashboard(environment, flags, name);
       sayHowItEnds();
     },
     announceDeactivated: (report) =>

@@ -39,7 +39,14 @@ import { confirmName } from '../prompts/confirm-name.ts';
 
 export const command: Command = {
   args: [
-    { name: 'NAME', help: 'name of the mirror', min: 1, max: 1, completes: 'nothing' },
+    {
+      name: 'NAME',
+      help: 'name of the mirror',
+      min: 1,
+      max: 1,
+      completes: 'nothing',
+      orMirror: true,
+    },
     {
       name: 'LEG',
       help: 'all legs of the mirror, or the members of an md RAID 1; with --lvm, the physical volumes with the legs and the log. As PATH or PATH@OFFSET; the partitions of a whole disk are searched',

@@ -38,10 +38,12 @@ function nextSteps(listed: readonly Listed[]): Step[] {
   const steps: (Step | false | undefined)[] = [
     unhealthy && [`mirrorctl status ${unhealthy.name}`, 'show the problem and how to fix it'],
     inactive && [`mirrorctl activate ${inactive.name} --detach`, 'start it in the background'],
-    first && [`mirrorctl show ${first.name}`, 'show its status, definition and files'],
+    first && ['mirrorctl tui', 'open the dashboard'],
+    first && !unhealthy && [`mirrorctl status ${first.name}`, 'show whether its data is safe'],
     ['mirrorctl create NAME LEG LEG', 'define a mirror'],
     ['mirrorctl demo', 'demonstrate a mirror on temporary files'],
-    ['mirrorctl help', 'list all commands'],
+    ['mirrorctl tui', 'open the dashboard, which can also create one'],
   ];
-  return steps.filter((step): step is Step => Array.isArray(step)).slice(0, STEPS_SHOWN);
+  const fitting = steps.filter((step): step is Step => Array.isArray(step));
+  return [...fitting.slice(0, STEPS_SHOWN), ['mirrorctl help', 'list the everyday commands']];
 }

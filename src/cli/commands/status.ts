@@ -65,6 +65,7 @@ export const command: Command = {
     },
     expect: {
       metavar: 'NAME',
+      completes: 'mirror',
       multiple: true,
       help: 'with --alert: this mirror should be active unless it was deactivated since the machine started',
     },

@@ -67,6 +67,7 @@ export const LOG_ARGUMENT: Argument = {
   min: 1,
   max: 1,
   completes: 'file',
+  orMirror: true,
 };
 
 export interface LogInput {

@@ -35,6 +35,12 @@ export function announceForeground(
   printNotes(environment, [`this command runs until Ctrl-C${rest}`], name);
 }
 
+/** Only for a person: not for the journal, or for a script that takes output on stderr for trouble. */
+export function announceDashboard(environment: Environment, flags: Flags, name: string): void {
+  if (!environment.stderrIsTerminal || flags.has('json')) return;
+  printNotes(environment, [`to watch it on the dashboard: mirrorctl tui ${name}`]);
+}
+
 /** A standby may wait for months, so it counts as started. */
 export function announceStandby({ env }: Environment): void {
   notifySystemd(env, 'READY=1');

@@ -1,4 +1,4 @@
-/** Formats the help of a command and the list of all commands. */
+/** Formats the help of a command, the first screen of help, and the lists of commands. */
 
 import { readFileSync } from 'node:fs';
 import { flagsOf, GLOBAL_FLAGS } from '../args/common-arguments.ts';
@@ -14,6 +14,10 @@ const FLAG_WIDTH_MAX = 26;
 
 const WIDTH_MIN = 40;
 const WIDTH_MAX = 100;
+
+const widthFor = (columns: number): number => Math.min(Math.max(columns, WIDTH_MIN), WIDTH_MAX);
+
+const USAGE = 'Usage: mirrorctl COMMAND [OPTIONS]';
 
 /** The first sentences of the help and of the manual page. */
 export const WHAT_IT_IS =
@@ -39,10 +43,43 @@ export function tasksOf(table: readonly CommandEntry[]): Task[] {
   return titles.map((title) => ({ title, entries: shown.filter(({ task }) => task === title) }));
 }
 
-/** The list of all commands is longer than a screen, so the example follows it, where it remains visible. */
+/** The commands of the first screen, in the order in which a new user needs them. */
+const EVERYDAY: readonly string[] = [
+  'create',
+  'activate',
+  'attach',
+  'status',
+  'tui',
+  'leg replace',
+  'check',
+  'log dump',
+  'deactivate',
+  'demo',
+];
+
+/** With the next prompt, it fits a screen of 80×24. */
+export function formatFirstHelp(table: readonly CommandEntry[], columns: number): string {
+  const width = widthFor(columns);
+  const rows = EVERYDAY.flatMap((name) => table.filter((entry) => entry.name === name)).map(
+    ({ name, summary }) => [name, summary] as const,
+  );
+  return lines(
+    ...wrap(WHAT_IT_IS, width),
+    '',
+    USAGE,
+    ...twoColumns(rows, width, '  '),
+    ...section(
+      'A first mirror, on two new image files:',
+      FIRST_EXAMPLE.map((words) => `  $ ${words}`),
+    ),
+    '',
+    'All commands: `mirrorctl help --all`. One of them: `mirrorctl help COMMAND`.',
+  );
+}
+
+/** All commands of `table`, which may be those of one group. */
 export function formatCommandList(
   table: readonly CommandEntry[],
-  scope: 'all' | 'group',
   asJson: boolean,
   columns: number,
 ): string {
@@ -52,24 +89,22 @@ export function formatCommandList(
     const commands = shown.map(({ name, aliases, summary }) => ({ name, aliases, summary }));
     return `${JSON.stringify({ commands })}\n`;
   }
-  const width = Math.min(Math.max(columns, WIDTH_MIN), WIDTH_MAX);
+  const width = widthFor(columns);
   const nameWidth = Math.max(...shown.map(({ name }) => name.length));
   const row = ({ name, summary }: CommandEntry) => [name.padEnd(nameWidth), summary] as const;
-  const example = scope === 'all' ? FIRST_EXAMPLE : [];
   return lines(
-    ...(scope === 'all' ? [...wrap(WHAT_IT_IS, width), ''] : []),
-    'Usage: mirrorctl COMMAND [OPTIONS]',
+    USAGE,
     ...tasks.flatMap(({ title, entries }) =>
       section(`${title}:`, twoColumns(entries.map(row), width, '  ')),
-    ),
-    ...section('Options of all commands:', flagRows(GLOBAL_FLAGS, width)),
-    ...section(
-      'A first mirror, on two new image files:',
-      example.map((words) => `  $ ${words}`),
     ),
     '',
     'See `mirrorctl help COMMAND` for a command and `man mirrorctl` for all of them.',
   );
+}
+
+export function formatAllHelp(table: readonly CommandEntry[], columns: number): string {
+  const options = section('Options of all commands:', flagRows(GLOBAL_FLAGS, widthFor(columns)));
+  return formatCommandList(table, false, columns) + lines(...options);
 }
 
 export function formatCommandHelp(
@@ -100,7 +135,7 @@ export function formatCommandHelp(
     };
     return `${JSON.stringify(document)}\n`;
   }
-  const width = Math.min(Math.max(columns, WIDTH_MIN), WIDTH_MAX);
+  const width = widthFor(columns);
   const argRows = args.map(({ name, help }): [string, string] => [name, help]);
   const exitRows = Object.entries(exitCodes).map(([code, text]): [string, string] => [code, text]);
   return lines(

@@ -79,7 +79,7 @@ test('list without mirrors says so', async () => {
 
 const nextSteps = async (bench: Bench): Promise<string[]> => (await bench.json()).document.next;
 
-test('mirrorctl without a command lists mirrors and three next steps', async () => {
+test('mirrorctl without a command lists mirrors and next steps, with the dashboard', async () => {
   const bench = new Bench();
   expect((await bench.run()).out).toBe(
     [
@@ -88,21 +88,24 @@ test('mirrorctl without a command lists mirrors and three next steps', async () 
       'next:',
       '  mirrorctl create NAME LEG LEG  define a mirror',
       '  mirrorctl demo                 demonstrate a mirror on temporary files',
-      '  mirrorctl help                 list all commands',
+      '  mirrorctl tui                  open the dashboard, which can also create one',
+      '  mirrorctl help                 list the everyday commands',
       '',
     ].join('\n'),
   );
   bench.define(HOME);
   expect(await nextSteps(bench)).toEqual([
     'mirrorctl activate home --detach',
-    'mirrorctl show home',
-    'mirrorctl create NAME LEG LEG',
+    'mirrorctl tui',
+    'mirrorctl status home',
+    'mirrorctl help',
   ]);
   const engine = await bench.engine('home', async () => ({ status: { ...RUNNING, name: 'home' } }));
   expect(await nextSteps(bench)).toEqual([
-    'mirrorctl show home',
+    'mirrorctl tui',
+    'mirrorctl status home',
     'mirrorctl create NAME LEG LEG',
-    'mirrorctl demo',
+    'mirrorctl help',
   ]);
   await engine.stop();
   const sick = { ...RUNNING, name: 'home', health: 'degraded' as const };

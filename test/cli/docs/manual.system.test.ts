@@ -47,7 +47,8 @@ test('text that looks like a roff request or escape is escaped', async () => {
 });
 
 test('the help, the manual page and docs/commands.md list each command under its task', async () => {
-  const { out } = await new Bench().run('--help');
+  const { out } = await new Bench().run('help', '--all');
+  expect(out).not.toContain('overview');
   const partWith = (text: string, separator: string, wanted: string) =>
     text.split(separator).find((part) => part.includes(wanted)) ?? '';
   for (const entry of COMMANDS.filter(({ hidden }) => hidden !== true)) {
@@ -62,13 +63,22 @@ test('the help, the manual page and docs/commands.md list each command under its
   }
 });
 
-test('the first example is on the last screen of the help, and no line is too long', async () => {
+test('the help has the everyday commands and the first example on one screen', async () => {
   const { out } = await new Bench().run('--help');
   const lines = out.split('\n');
-  for (const words of FIRST_EXAMPLE) expect(lines.slice(-24)).toContain(`  $ ${words}`);
+  expect(lines.length).toBeLessThanOrEqual(24);
+  expect(lines.filter((line) => /^ {2}[a-z]/.test(line))).toHaveLength(10);
+  for (const words of FIRST_EXAMPLE) expect(lines).toContain(`  $ ${words}`);
   expect(lines.filter((line) => line.length > 80)).toEqual([]);
   expect((await new Bench().run('leg', '--help')).out).not.toContain('$ mirrorctl');
 });
+
+test.each(['leg', 'log', 'backup', 'cluster', 'recovery'])(
+  'the help of the group %s fits one screen',
+  async (group) => {
+    expect((await new Bench().run(group)).out.split('\n').length).toBeLessThanOrEqual(24);
+  },
+);
 
 test('the help and the manual page begin with what mirrorctl is', async () => {
   expect((await new Bench().run('--help')).out).toMatch(/^mirrorctl is RAID 1 in user space\./);
