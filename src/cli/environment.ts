@@ -193,8 +193,9 @@ function limitMessages(stream: NodeJS.WriteStream): () => boolean {
 /**
  * `drawing`: the caller uses control sequences itself, and has escaped all names with `printable`.
  * `message`: the caller cannot wait for the reader, so the text may be dropped, like all of stderr.
+ * `data`: a format of its own, whose lines are not fitted to a terminal (output/terminal-text.ts).
  */
-type TextKind = 'text' | 'drawing' | 'message';
+export type TextKind = 'text' | 'drawing' | 'message' | 'data';
 
 /**
  * Writes text to stdout and stderr. All text of commands and daemons passes through here, so a name

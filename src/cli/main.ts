@@ -35,6 +35,7 @@ import {
 } from './output/help-text.ts';
 import { printAnswer } from './output/print-answer.ts';
 import { reportError } from './output/report-error.ts';
+import { forTerminal } from './output/terminal-text.ts';
 
 /** Runs when no command is given. */
 const OVERVIEW = 'overview';
@@ -44,10 +45,12 @@ export async function main(
   environment: Environment,
   table: readonly CommandEntry[],
 ): Promise<ExitCode> {
+  const isJson = hasSwitch(words, '--json');
+  const shown = forTerminal(environment, { isJson, noColour: hasSwitch(words, '--no-color') });
   try {
-    return await dispatch(words, environment, table);
+    return await dispatch(words, shown, table);
   } catch (error) {
-    return reportError(error, wantsJson(words), environment);
+    return reportError(error, isJson, shown);
   }
 }
 
@@ -156,9 +159,9 @@ function printVersion(environment: Environment, flags: Flags): ExitCode {
 }
 
 /** Works without parsing, because errors of the parser are printed as JSON, too. */
-function wantsJson(words: readonly string[]): boolean {
+function hasSwitch(words: readonly string[], name: string): boolean {
   const end = words.indexOf('--');
-  return (end < 0 ? words : words.slice(0, end)).includes('--json');
+  return (end < 0 ? words : words.slice(0, end)).includes(name);
 }
 
 type FoundCommand =

@@ -1,6 +1,7 @@
 /** The words for the state of a mirror that the lists of the command line and the dashboard share. */
 import { EXIT, type MirrorError } from '../core/errors.ts';
 import { withTimesAs } from '../core/released-sentences.ts';
+import { formatPeriod } from '../core/sizes.ts';
 import { formatLocalTime } from '../io/local-time.ts';
 import { isUnknown, type LegStatus, type MirrorStatus } from '../schema/status/mirror-status.ts';
 
@@ -33,4 +34,23 @@ export function nameLegState({ state, fault }: LegStatus): string {
   if (state === 'out') return 'offline';
   if (state === 'unknown' && fault !== null) return 'unusable';
   return state === 'alive' && (fault === 'disconnected' || fault === 'stalled') ? fault : state;
+}
+
+/** The counts of errors say which operation has failed. */
+export function formatLegState(leg: LegStatus): string {
+  return leg.state.endsWith('-failed') ? 'failing' : nameLegState(leg);
+}
+
+export function countLegErrors(leg: LegStatus): number {
+  const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = leg;
+  const counts = [readErrors, writeErrors, syncErrors, flushErrors, checksumErrors];
+  return counts.reduce((sum: number, count) => sum + (count ?? 0), 0);
+}
+
+export function formatLastCheck(status: MirrorStatus): string {
+  const ageSeconds = status.checkSchedule?.ageSeconds ?? null;
+  if (ageSeconds !== null) return `last check ${formatPeriod(ageSeconds)} ago`;
+  return isUnknown(status, 'checkSchedule.lastCompleteAt')
+    ? 'last check unknown'
+    : 'no complete check yet';
 }

@@ -1,6 +1,6 @@
 /**
- * Adds to a status what only the machine that asks can know: its attached disk, its services, and an
- * activation that waits.
+ * Adds to a status what only the machine that asks can know: its attached disk, its services, an
+ * activation that waits, and obstacles to alerts and backups.
  */
 
 import { type Advice, command, type Step, startsWith, step } from '../core/advice.ts';
@@ -9,6 +9,7 @@ import type { MirrorStatus, WaitingActivation } from '../schema/status/mirror-st
 import type { StatePaths } from '../state-dir/paths.ts';
 import { servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
 import { findDeadDisk } from './disk-problem.ts';
+import { findObstacles } from './find-obstacles.ts';
 import { chooseStep, wordAttention } from './present.ts';
 import { PROBLEM_WORDS } from './problem-words.ts';
 import { withNews } from './verdict/verdict-words.ts';
@@ -18,7 +19,7 @@ export function seenFromHere(
   reported: MirrorStatus,
   waiting: WaitingActivation | null = null,
 ): MirrorStatus {
-  const status = withOwnDisk(paths, reported);
+  const status = withObstacles(paths, withOwnDisk(paths, reported));
   const action = withServiceCommands(withoutActivation(status, waiting), servicesIn(paths));
   if (action === status.advice) return status;
   const words = wordAttention({ status: status.attention.status, action });
@@ -26,6 +27,13 @@ export function seenFromHere(
   const followsAdvice = verdict.step === chooseStep(status.advice, legs, verdict.problem);
   const next = followsAdvice ? chooseStep(words.advice, legs, verdict.problem) : verdict.step;
   return { ...status, ...words, verdict: { ...status.verdict, step: next } };
+}
+
+function withObstacles(paths: StatePaths, status: MirrorStatus): MirrorStatus {
+  const { name, hooks, backup, legs } = status;
+  const backupDirectory = backup?.directory ?? backup?.lastSuccess?.directory ?? null;
+  const obstacles = findObstacles(paths, { name, hooks: hooks ?? [], backupDirectory, legs });
+  return obstacles.length === 0 ? status : { ...status, obstacles };
 }
 
 /** A second activation would be refused, so the advice of the one that waits takes its place. */

@@ -5,7 +5,6 @@ import { endOf, startOf, widthOf } from '../core/text-width.ts';
 import type { BackupStatus } from '../schema/backup-record.ts';
 import { type EngineEvent, partsOfAlert } from '../schema/event.ts';
 import { withShortNames } from '../schema/leg-names.ts';
-import type { CheckSchedule } from '../schema/status/hooks-and-schedule.ts';
 import { isUnknown, type MirrorStatus } from '../schema/status/mirror-status.ts';
 import { withLocalTimes } from '../status/format-activity.ts';
 
@@ -60,13 +59,6 @@ export function formatEventTime(at: string, nowMs = Date.now()): string {
   const date = new Date(at);
   if (nowMs - date.getTime() < DAY_MS) return date.toTimeString().slice(0, 8);
   return date.toDateString().slice(4, 10).padEnd(8);
-}
-
-export function formatLastCheck({ ageSeconds }: CheckSchedule, status: MirrorStatus): string {
-  if (ageSeconds !== null) return `last check ${sizes.formatPeriod(ageSeconds)} ago`;
-  return isUnknown(status, 'checkSchedule.lastCompleteAt')
-    ? 'last check unknown'
-    : 'no complete check yet';
 }
 
 export function formatLastBackup(

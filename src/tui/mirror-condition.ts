@@ -4,7 +4,7 @@ import type { MirrorError } from '../core/errors.ts';
 import { widthOf } from '../core/text-width.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { LegStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
-import { formatInactive, nameLegState } from '../status/format-activity.ts';
+import { formatInactive } from '../status/format-activity.ts';
 import { unknownVerdict } from '../status/verdict/verdict-words.ts';
 import type { Meaning } from './ink-colours.ts';
 import { onlyRecovers } from './watch/mirror-watch.ts';
@@ -64,11 +64,6 @@ const MEANING_OF: Readonly<Record<MirrorStatus['health'], Meaning>> = {
 export function meaningOfEvent({ event, kind, fields: { health } }: EngineEvent): Meaning | null {
   if (event === 'health-changed' && health === 'degraded') return MEANING_OF.degraded;
   return kind === 'plain' ? null : kind;
-}
-
-/** The counts of errors say which operation has failed. */
-export function formatLegState(leg: LegStatus): string {
-  return leg.state.endsWith('-failed') ? 'failing' : nameLegState(leg);
 }
 
 export function meaningOfLeg({ works, fault, state }: LegStatus): Meaning {

@@ -13,6 +13,7 @@ import type { MirrorError } from '../core/errors.ts';
 import { formatCount } from '../core/sizes.ts';
 import { shortLegNames } from '../schema/leg-names.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
+import { formatLegState } from '../status/format-activity.ts';
 import {
   formatEta,
   formatEventText,
@@ -30,7 +31,6 @@ import { MapCanvas } from './map/map-canvas.ts';
 import { Painter } from './map/painter.ts';
 import {
   conditionOf,
-  formatLegState,
   meaningOfEvent,
   meaningOfLeg,
   meaningOfVerdict,

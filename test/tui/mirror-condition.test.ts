@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { conditionOf, formatLegState, meaningOfLeg } from '../../src/tui/mirror-condition.ts';
+import { formatLegState } from '../../src/status/format-activity.ts';
+import { conditionOf, meaningOfLeg } from '../../src/tui/mirror-condition.ts';
 import { RUNNING } from '../schema/status/mirror-status-example.ts';
 
 const recovering = { ...RUNNING, health: 'degraded', activity: 'recovering' } as const;

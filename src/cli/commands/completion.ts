@@ -38,7 +38,10 @@ export const command: Command = {
   async run(environment, input, flags) {
     const shell = SHELLS.find((known) => known === input.one('SHELL')) ?? SHELLS[0];
     const script = COMPLETION_SCRIPTS[shell];
-    environment.print(flags.has('json') ? `${JSON.stringify({ shell, script })}\n` : script);
+    environment.print(
+      flags.has('json') ? `${JSON.stringify({ shell, script })}\n` : script,
+      'data',
+    );
     return EXIT.ok;
   },
 };

@@ -1,14 +1,17 @@
 /** `mirrorctl events NAME`: prints the event log of a mirror, and with `--follow` new events. */
 
-import { EXIT } from '../../core/errors.ts';
+import { attempt, EXIT } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { EVENT_NAMES } from '../../schema/event.ts';
+import { readDefinition } from '../../state-dir/definition-file.ts';
+import { localTimeOf } from '../../status/format-activity.ts';
 import { MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { refuseTogether } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import { announceForeground } from '../output/announce-serving.ts';
 import { printNotes } from '../output/print-answer.ts';
+import { forReader } from '../output/terminal-text.ts';
 
 export const command: Command = {
   args: [MIRROR],
@@ -44,8 +47,13 @@ export const command: Command = {
     }
     if (flags.has('follow')) announceForeground(environment, flags, mirror.name);
     const onProblem = (problem: string) => printNotes(environment, [problem]);
+    const { stdoutIsTerminal } = environment;
+    const defined = attempt(() => readDefinition(mirror.paths, mirror.name));
+    const legs = defined.ok ? defined.value.legs : [];
     for await (const event of mirror.events({ follow: flags.has('follow'), onProblem })) {
-      const { at, kind, text } = event;
+      const { kind } = event;
+      const at = stdoutIsTerminal ? localTimeOf(event.at) : event.at;
+      const text = stdoutIsTerminal ? forReader(event.text, legs) : event.text;
       const line = flags.has('json')
         ? JSON.stringify({ mirror: mirror.name, ...event })
         : `${at}  ${kind.padEnd('warning'.length)}  ${printable(text)}`;

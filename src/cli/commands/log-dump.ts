@@ -130,7 +130,8 @@ export const command: Command = {
     const formatted = inFormat(log, format, environment.columns());
     const output = flags.value('output');
     if (output !== null) writeNewFile(environment, output, formatted);
-    else if (!(formatted instanceof Uint8Array)) await printPieces(environment, formatted);
+    else if (!(formatted instanceof Uint8Array))
+      await printPieces(environment, formatted, format === 'text' ? 'text' : 'data');
     else throw usageError(`--format ${format} is binary`, 'add --output FILE');
     return EXIT.ok;
   },

@@ -62,7 +62,7 @@ export const command: Command = {
       .filter((leg) => !leg.isNewer)
       .map(formatMovedLeg);
     const lines = [
-      ...formatDevices(devices),
+      ...formatDevices(devices, environment.stdoutIsTerminal ? environment.columns() : Infinity),
       ...moved,
       ...mirrors.flatMap(formatUnknownMirror),
       ...outdated.flatMap(formatOutdatedMirror),

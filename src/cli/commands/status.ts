@@ -2,6 +2,7 @@
  * `mirrorctl status [NAME…]`: prints the status of active and inactive mirrors, in several formats.
  */
 
+import { colourDepth } from '../../core/colour-depth.ts';
 import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { escapeControls } from '../../core/printable.ts';
 import { parseSeconds } from '../../core/sizes.ts';
@@ -24,14 +25,26 @@ import {
 } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
 import { formatStatusLine } from '../dm/status-line.ts';
-import { type Environment, hasScreenReader } from '../environment.ts';
+import { type Environment, hasScreenReader, type TextKind } from '../environment.ts';
 import { nameDevice } from '../output/device-names.ts';
+import { fitLine } from '../output/fit-line.ts';
 import { formatMetrics } from '../output/format-metrics.ts';
-import { formatListed, formatMdstat, formatUnusedRoom } from '../output/format-status.ts';
+import { formatListed, formatMdstat, formatUnusedRoom, labelled } from '../output/format-status.ts';
 import { errorLine } from '../output/report-error.ts';
+import { countRows, formatScreen, type Screen } from '../output/status-screen.ts';
+import { painterFor } from '../output/terminal-text.ts';
 
 const FORMATS = ['text', 'json', 'dm', 'mdstat', 'openmetrics'] as const;
 type Format = (typeof FORMATS)[number];
+/** `screen`: the format `text` on a terminal. */
+type Form = Format | 'screen';
+
+/** A lower terminal scrolls rather than lose facts. */
+const SCREEN_ROWS_MIN = 24;
+/** The command line above the status, and the prompt below it. */
+const SHELL_ROWS = 2;
+/** A title, one line, and the number of the others. */
+const FINDING_ROWS_MIN = 3;
 
 const WATCH_SECONDS_DEFAULT = 2;
 const WATCH_SECONDS_MIN = 0.1;
@@ -57,6 +70,7 @@ export const command: Command = {
       choices: FORMATS,
       help: 'text (default); json, same as --json; dm, as `dmsetup status`; mdstat, as /proc/mdstat; openmetrics, for Prometheus',
     },
+    verbose: { help: 'print all facts as labelled lines, as in a pipe' },
     check: {
       help: 'exit with code 1 unless all mirrors are healthy, and active if they should be',
     },
@@ -87,6 +101,7 @@ export const command: Command = {
     { words: 'mirrorctl status --alert', does: 'report daemons that have died' },
   ],
   notes: [
+    'On a terminal, the status of a mirror fits on one screen, and its layout may change. Scripts can rely on the labelled lines of --verbose and of a pipe, and on --json.',
     'The status of an inactive mirror comes from its definition, log and legs. Unknown values are null in JSON, and - in the format dm.',
     'A mirror should be active from `activate`, or from the boot if its service is enabled, until `deactivate` or SIGTERM. --alert reports it once and then daily, and also tries the alerts that a hook has failed to deliver. It prints only what it reports.',
   ],
@@ -106,41 +121,77 @@ export const command: Command = {
     const words = [...(isName ? [given] : []), ...input.all('NAME')];
     const names = await mirrorsOnDisks(environment, paths, words);
     const seconds = watchSecondsFrom(isName ? '' : given, flags);
-    if (seconds !== null) return watch(environment, paths, names, format, seconds);
+    const isScreen = format === 'text' && environment.stdoutIsTerminal && !flags.has('verbose');
+    const form = isScreen ? 'screen' : format;
+    if (seconds !== null) return watch(environment, paths, names, form, seconds);
     const listed = await readStatuses(environment, paths, names);
-    const code = printOnce(environment, listed, format, flags);
+    const code = printOnce(environment, listed, form, flags);
     // A monitor must not wait for the search.
     if (format !== 'text' || flags.has('check')) return code;
-    for (const status of split(listed).mirrors) await printUnusedRoom(environment, paths, status);
-    for (const { name } of split(listed).mirrors.filter((one) => one.mismatchedRegions)) {
-      const { printMismatchOwners } = await import('../output/print-owners.ts');
-      await printMismatchOwners(environment, new Mirror(paths, name, environment));
-    }
+    for (const status of split(listed).mirrors)
+      await printFindings(environment, paths, status, isScreen);
     return code;
   },
 };
 
-/** It follows the status, which must not wait for a leg. */
-async function printUnusedRoom(
+/** They follow the status, which must not wait for a leg. A screen takes as many as it has room for. */
+async function printFindings(
   environment: Environment,
   paths: StatePaths,
   status: ObservedStatus,
+  isScreen: boolean,
 ): Promise<void> {
+  const { name } = status;
+  const screen = screenOf(environment);
+  const { columns } = screen;
+  let rowsLeft = screen.rows - countRows(formatScreen({ name, status }, screen), columns);
+  const print = (lines: readonly string[]): void => {
+    const fitted = lines.flatMap((line) => fitLine(line, columns));
+    if (isScreen && rowsLeft < Math.min(countRows(fitted, columns), FINDING_ROWS_MIN)) return;
+    const shown = isScreen ? truncate(fitted, columns, rowsLeft + 1) : lines;
+    rowsLeft -= countRows(shown, columns);
+    if (shown.length > 0) environment.print(`${shown.join('\n')}\n`, 'data');
+  };
   const { findUnusedRoom } = await import('../../mirror/status/unused-room.ts');
   const sizeBytes = await findUnusedRoom(paths, status);
-  if (sizeBytes !== null) environment.print(`${formatUnusedRoom(status.name, sizeBytes)}\n`);
+  if (sizeBytes !== null) {
+    const room = formatUnusedRoom(name, sizeBytes);
+    print([isScreen ? `  ${room}` : labelled('note', room)]);
+  }
+  if (!status.mismatchedRegions) return;
+  const { describeMismatchOwners } = await import('../output/print-owners.ts');
+  print(await describeMismatchOwners(new Mirror(paths, name, environment)));
+}
+
+function screenOf({ columns, rows, env, now }: Environment): Screen {
+  return {
+    columns: columns(),
+    rows: Math.max(rows(), SCREEN_ROWS_MIN) - SHELL_ROWS,
+    paint: painterFor(colourDepth(env)),
+    now: now(),
+  };
+}
+
+/** A screen comes with its colours, and with its names escaped. */
+const kindOf = (form: Form): TextKind => (form === 'screen' ? 'drawing' : 'data');
+
+function renderForm(environment: Environment, listed: readonly Listed[], form: Form): string {
+  if (form !== 'screen' || listed.length === 0)
+    return render(listed, form === 'screen' ? 'text' : form, environment.now());
+  const screens = listed.map((one) => formatScreen(one, screenOf(environment)).join('\n'));
+  return `${screens.join('\n\n')}\n`;
 }
 
 function printOnce(
   environment: Environment,
   listed: readonly Listed[],
-  format: Format,
+  form: Form,
   flags: Flags,
 ): ExitCode {
   if (flags.has('check') && listed.length === 0) refuseUnseenMirrors(environment, flags);
-  environment.print(render(listed, format, environment.now()));
+  environment.print(renderForm(environment, listed, form), kindOf(form));
   const { mirrors, faults } = split(listed);
-  if (format !== 'text' && format !== 'json') {
+  if (form !== 'screen' && form !== 'text' && form !== 'json') {
     // These formats cannot contain errors.
     for (const { fault } of faults) environment.printError(`${errorLine(fault)}\n`);
   }
@@ -255,15 +306,15 @@ async function watch(
   environment: Environment,
   paths: StatePaths,
   names: readonly string[],
-  format: Format,
+  form: Form,
   seconds: number,
 ): Promise<ExitCode> {
   const interruption = environment.interruption();
-  const refreshed = new RefreshedText(environment, format === 'dm' ? '' : '\n');
+  const refreshed = new RefreshedText(environment, form === 'dm' ? '' : '\n', kindOf(form));
   const show = (text: string) =>
-    format === 'json' ? environment.print(text) : refreshed.show(text);
+    form === 'json' ? environment.print(text, 'data') : refreshed.show(text);
   while (!interruption.aborted) {
-    show(render(await readStatuses(environment, paths, names), format, environment.now()));
+    show(renderForm(environment, await readStatuses(environment, paths, names), form));
     await environment.drainOutput?.();
     await environment.sleep(seconds * 1000);
   }
@@ -292,6 +343,7 @@ function watchSecondsFrom(given: string | null, flags: Flags): number | null {
 const BEGIN_UPDATE = '\u001b[?2026h';
 const END_UPDATE = '\u001b[?2026l';
 const ERASE_ROW = '\u001b[2K';
+const ERASE_REST_OF_ROW = '\u001b[0K';
 const ERASE_BELOW = '\u001b[0J';
 
 /**
@@ -309,51 +361,52 @@ class RefreshedText {
   readonly #environment: Environment;
   readonly #isInPlace: boolean;
   readonly #separator: string;
+  readonly #kind: TextKind;
   #shown: readonly string[] = [];
   #isFirst = true;
 
   /** `separator` is printed between copies that are not in place. */
-  constructor(environment: Environment, separator: string) {
+  constructor(environment: Environment, separator: string, kind: TextKind) {
     const { stdoutIsTerminal, env } = environment;
     const { TERM } = env;
     this.#environment = environment;
     this.#separator = separator;
+    this.#kind = kind;
     this.#isInPlace = stdoutIsTerminal && TERM !== 'dumb' && !hasScreenReader(environment);
   }
 
   /** `text` ends with a newline. */
   show(text: string): void {
     if (this.#isInPlace) this.#overwrite(text);
-    else this.#environment.print(this.#isFirst ? text : `${this.#separator}${text}`);
+    else this.#environment.print(this.#isFirst ? text : `${this.#separator}${text}`, this.#kind);
     this.#isFirst = false;
   }
 
   #overwrite(text: string): void {
     const columns = this.#environment.columns();
     // A terminal that became narrower has wrapped the old rows.
-    const back = toRows(this.#shown, columns).length;
-    const rows = toRows(escapeControls(text).split('\n').slice(0, -1), columns);
-    this.#shown = truncate(rows, this.#environment.rows());
-    const written = this.#shown.map((row) => `${ERASE_ROW}${row}\r\n`).join('');
+    const back = countRows(this.#shown, columns);
+    const lines = (this.#kind === 'drawing' ? text : escapeControls(text)).split('\n').slice(0, -1);
+    this.#shown = truncate(lines, columns, this.#environment.rows());
+    const written = this.#shown.map((line) => overwriting(line, columns)).join('');
     const up = back === 0 ? '' : `\u001b[${back}F`;
     const update = `${BEGIN_UPDATE}${up}${written}${ERASE_BELOW}${END_UPDATE}`;
     this.#environment.print(update, 'drawing');
   }
 }
 
-/** Breaks lines at the width of the terminal. */
-function toRows(lines: readonly string[], columns: number): string[] {
-  return lines.flatMap((line) => {
-    const count = Math.max(1, Math.ceil(line.length / columns));
-    return Array.from({ length: count }, (_, row) =>
-      line.slice(row * columns, (row + 1) * columns),
-    );
-  });
+/** A long line may end inside a further row. At the edge, the cursor is still on its last character. */
+function overwriting(line: string, columns: number): string {
+  const endsAtEdge = countRows([`${line} `], columns) > countRows([line], columns);
+  return `${ERASE_ROW}${line}${endsAtEdge ? '' : ERASE_REST_OF_ROW}\r\n`;
 }
 
 /** Leaves one row free for the cursor. */
-function truncate(rows: readonly string[], rowsMax: number): readonly string[] {
-  if (rows.length < rowsMax) return rows;
-  const shown = Math.max(0, rowsMax - 2);
-  return [...rows.slice(0, shown), `... and ${rows.length - shown} more rows`];
+function truncate(lines: readonly string[], columns: number, rowsMax: number): readonly string[] {
+  if (countRows(lines, columns) < rowsMax) return lines;
+  const shown = firstRows(lines, columns, rowsMax - 2);
+  return [...shown, `... and ${countRows(lines.slice(shown.length), columns)} more rows`];
 }
+
+const firstRows = (lines: readonly string[], columns: number, rows: number): string[] =>
+  lines.filter((_, index) => countRows(lines.slice(0, index + 1), columns) <= rows);

@@ -42,7 +42,7 @@ export const command: Command = {
       input.one('NAME'),
     );
     const table = formatTableLine(definition, nameDevice);
-    printAnswer(environment, flags, { name: definition.name, table }, [table]);
+    printAnswer(environment, flags, { name: definition.name, table }, [table], 'data');
     return EXIT.ok;
   },
 };
@@ -66,6 +66,6 @@ async function printForKernel(
     (file) => `the kernel takes no file; repeat the command after: losetup --find ${quoted(file)}`,
   );
   printNotes(environment, notes, definition.name);
-  printAnswer(environment, flags, { name: definition.name, table }, [table]);
+  printAnswer(environment, flags, { name: definition.name, table }, [table], 'data');
   return EXIT.ok;
 }

@@ -20,17 +20,21 @@ import { formatPlace } from '../../schema/definition.ts';
 import { SERIAL_IS_SHARED } from '../../schema/health-record.ts';
 import { describePartial, isPartial } from '../../schema/partial-leg.ts';
 import { LACKS } from '../../status/leg-problem.ts';
-import { type Alignment, tableLines } from './text-layout.ts';
+import { type Alignment, fitTable, tableLines } from './text-layout.ts';
 
 const HEADINGS = ['PATH', 'SIZE', 'DISK', 'CONTENT', 'USE'];
 const ALIGNMENTS: readonly Alignment[] = ['left', 'right', 'left', 'left', 'left'];
 
 /** A table with headings. */
-export function formatDevices(devices: readonly ScannedDevice[], isNumbered = false): string[] {
+export function formatDevices(
+  devices: readonly ScannedDevice[],
+  width: number,
+  isNumbered = false,
+): string[] {
   const rows = [HEADINGS, ...devices.map(cellsOf)];
-  if (!isNumbered) return tableLines(rows, ALIGNMENTS);
+  if (!isNumbered) return fitTable(rows, ALIGNMENTS, width);
   const numbered = rows.map((row, index) => [index === 0 ? '' : String(index), ...row]);
-  return tableLines(numbered, ['right', ...ALIGNMENTS]);
+  return fitTable(numbered, ['right', ...ALIGNMENTS], width, 1);
 }
 
 /** A line for each device without its path, the content before what may be cut off. */

@@ -1,6 +1,6 @@
 /**
- * Formats the status of mirrors as text, in the style of `zpool status`, and in the style of
- * /proc/mdstat.
+ * Formats the status of mirrors for pipes and `--verbose`: as labelled lines in the style of
+ * `zpool status`, and in the style of /proc/mdstat. A terminal gets status-screen.ts.
  *
  *   b.img has failed. One copy is left, on a.img.
  *   Next: mirrorctl leg replace m0 1 NEW
@@ -55,6 +55,7 @@ import {
   formatNodes,
 } from '../../status/format-peers.ts';
 import { findMachines, isTrial, summarizeOutcomes } from '../../status/machines.ts';
+import { formatProtection, protectionsOf } from '../../status/protections.ts';
 import { unknownVerdict } from '../../status/verdict/verdict-words.ts';
 import { formatCheckStatus } from './format-check.ts';
 import { formatShare, speedParts } from './progress.ts';
@@ -77,12 +78,13 @@ function progressLines(status: ObservedStatus): string[] {
   ];
 }
 
-const formatTrim = (regions: number, { regionSizeBytes }: MirrorStatus): string =>
+export const formatTrim = (regions: number, { regionSizeBytes }: MirrorStatus): string =>
   `${formatBytes(regions * regionSizeBytes)} of free space left to trim`;
 
 export function formatStatus(status: ObservedStatus): string[] {
   const { attention } = status;
   const nodes = formatNodes(status);
+  const outlook = findOutlook(status);
   return [
     ...verdictLines(status.verdict),
     labelled('mirror', status.name),
@@ -112,12 +114,13 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...(status.takeover === null ? [] : [labelled('spare', formatTakeover(status.takeover))]),
     labelled('log', formatLog(status)),
     ...(nodes === '' ? unknownLines(status, 'nodes') : [labelled('nodes', nodes)]),
-    ...outlookLines(status),
+    ...(outlook === null ? [] : [labelled('outlook', outlook)]),
     ...status.exports.map((uri) => labelled('export', uri)),
     ...(status.attached === null ? [] : [labelled('device', formatAttached(status.attached))]),
     ...(status.clients === null || status.clients.length === 0
       ? unknownLines(status, 'clients')
       : [labelled('clients', formatClients(status.clients))]),
+    labelled('protect', protectionsOf(status).map(formatProtection).join('; ')),
     ...hookLines(status),
     ...unknownLines(status, 'hooks'),
   ];
@@ -125,7 +128,7 @@ export function formatStatus(status: ObservedStatus): string[] {
 
 export function formatUnusedRoom(name: string, sizeBytes: number): string {
   const room = `all legs of ${name} have room for ${formatBytes(sizeBytes)}`;
-  return labelled('note', `${room}; to use it: mirrorctl resize ${name} max`);
+  return `${room}; to use it: mirrorctl resize ${name} max`;
 }
 
 /** Formats the status of a mirror, or the error that prevents reading it. */
@@ -145,7 +148,7 @@ function verdictLines({ text, step }: Verdict): string[] {
   return [text, ...(step === '' ? [] : [`Next: ${step}`])].map(printable);
 }
 
-function labelled(label: string, text: string): string {
+export function labelled(label: string, text: string): string {
   return `${label.padStart(LABEL_WIDTH)}: ${printable(text)}`;
 }
 
@@ -155,10 +158,9 @@ function unknownLines(status: MirrorStatus, key: UnknownKey, label: string = key
 }
 
 /** The sentence that the dashboard has above its machines. */
-function outlookLines(status: MirrorStatus): string[] {
-  if (status.etcd === null || isTrial(status)) return [];
-  const outcome = summarizeOutcomes(findMachines(status));
-  return outcome === null ? [] : [labelled('outlook', outcome.text)];
+export function findOutlook(status: MirrorStatus): string | null {
+  if (status.etcd === null || isTrial(status)) return null;
+  return summarizeOutcomes(findMachines(status))?.text ?? null;
 }
 
 function riskLines({ risks, verdict }: MirrorStatus): string[] {
@@ -176,12 +178,17 @@ function waitingLines({ waiting, attention }: ObservedStatus): string[] {
   ];
 }
 
-function deadDaemonLines(status: ObservedStatus): string[] {
+/** Null unless a daemon is missing. */
+export function startCommandOf(status: ObservedStatus): string | null {
   const { name, active, waiting, shouldBeActive, service } = status;
-  if (active || waiting !== null || (!shouldBeActive && service === null)) return [];
-  const start =
-    service === null ? `mirrorctl activate ${name} --detach` : `systemctl start ${service}`;
-  const state = shouldBeActive ? 'has died or not started' : 'was stopped';
+  if (active || waiting !== null || (!shouldBeActive && service === null)) return null;
+  return service === null ? `mirrorctl activate ${name} --detach` : `systemctl start ${service}`;
+}
+
+function deadDaemonLines(status: ObservedStatus): string[] {
+  const start = startCommandOf(status);
+  if (start === null) return [];
+  const state = status.shouldBeActive ? 'has died or not started' : 'was stopped';
   return [labelled('daemon', `${state}; to start it: ${start}`)];
 }
 
@@ -297,7 +304,7 @@ function formatChecksums(
 }
 
 /** A leg that works may still lack most of the data. */
-function formatRole(leg: LegStatus, { regionCount, activity }: MirrorStatus): string {
+export function formatRole(leg: LegStatus, { regionCount, activity }: MirrorStatus): string {
   const missing = leg.state === 'alive' ? (leg.outOfSyncRegions ?? 0) : 0;
   const share = formatShare(regionCount - missing, regionCount);
   const lack = activity === 'recovering' ? 'being filled' : 'incomplete';

@@ -5,15 +5,16 @@
 
 import { printable } from '../../core/printable.ts';
 import type { Flags } from '../args/parse-arguments.ts';
-import type { Environment } from '../environment.ts';
+import type { Environment, TextKind } from '../environment.ts';
 
 export function printAnswer(
   environment: Environment,
   flags: Flags,
   document: object,
   lines: readonly string[],
+  kind?: TextKind,
 ): void {
-  environment.print(`${flags.has('json') ? JSON.stringify(document) : lines.join('\n')}\n`);
+  environment.print(`${flags.has('json') ? JSON.stringify(document) : lines.join('\n')}\n`, kind);
 }
 
 /** Prints plans and warnings to stderr, a line each, after the name of the mirror if it is given. */
@@ -66,10 +67,11 @@ export function* jsonText(document: object): Generator<string> {
 export async function printPieces(
   environment: Environment,
   pieces: Iterable<string>,
+  kind?: TextKind,
 ): Promise<void> {
   for (const piece of pieces) {
     // Waits only now: a fast reader has emptied the pipe while this piece was made.
     if ((await environment.drainOutput?.()) === false) return;
-    environment.print(piece);
+    environment.print(piece, kind);
   }
 }

@@ -45,10 +45,10 @@ export async function printWithOwners(
   );
 }
 
-export async function printMismatchOwners(environment: Environment, mirror: Mirror): Promise<void> {
+export async function describeMismatchOwners(mirror: Mirror): Promise<readonly string[]> {
   const ranges = (await lastReportOf(mirror))?.findings.filter(({ repaired }) => !repaired) ?? [];
   const title = `the bytes of ${mirror.name} that differ belong to:`;
-  printLines(environment, (await describeOwners(mirror, [{ title, ranges }])).lines);
+  return (await describeOwners(mirror, [{ title, ranges }])).lines;
 }
 
 const lastReportOf = (mirror: Mirror): Promise<CheckReport | null> =>

@@ -69,3 +69,62 @@ export function* streamTable(
     (alignments[column] === 'right' ? padStart : padEnd)(cell, widths[column] ?? 0);
   for (const row of rows()) yield row.map(pad).join('  ').trimEnd();
 }
+
+const COLUMN_MIN = 12;
+
+/**
+ * A table of at most `width`. The widest columns are narrowed, and wrap their cells at blanks. If that
+ * is not enough, a long cell of the column `key`, such as a path, gets a line of its own.
+ */
+export function fitTable(
+  rows: readonly (readonly string[])[],
+  alignments: readonly Alignment[],
+  width: number,
+  key = 0,
+): string[] {
+  const narrowed = narrowColumns(rows, alignments, width);
+  if (narrowed !== null) return tableLines(wrapCells(rows, narrowed), alignments);
+  const isLong = (row: readonly string[]): boolean => widthOf(row[key] ?? '') > COLUMN_MIN;
+  const rests = rows.map((row) =>
+    isLong(row) ? row.map((cell, at) => (at > key ? cell : '')) : row,
+  );
+  const widths = narrowColumns(rests, alignments, width);
+  if (widths === null) return tableLines(rows, alignments);
+  const lines = tableLines(wrapCells(rests, widths), alignments);
+  return rows.flatMap((row, index) => {
+    const own = lines.splice(0, wrapCells(rests.slice(index, index + 1), widths).length);
+    return isLong(row) ? [row.slice(0, key + 1).join('  '), ...own] : own;
+  });
+}
+
+/** The widths of the columns; null: their words do not fit. */
+function narrowColumns(
+  rows: readonly (readonly string[])[],
+  alignments: readonly Alignment[],
+  width: number,
+): number[] | null {
+  const columns = alignments.map((alignment, index) => {
+    const cells = rows.map((row) => row[index] ?? '');
+    const widest = Math.max(0, ...cells.map(widthOf));
+    const word = Math.max(COLUMN_MIN, ...cells.flatMap((cell) => cell.split(' ')).map(widthOf));
+    return { width: widest, min: alignment === 'left' ? word : widest };
+  });
+  while (columns.reduce((sum, column) => sum + column.width + 2, -2) > width) {
+    const narrowable = columns.filter((column) => column.width > column.min);
+    const [widest] = narrowable.toSorted((one, other) => other.width - one.width);
+    if (widest === undefined) return null;
+    widest.width -= 1;
+  }
+  return columns.map((column) => column.width);
+}
+
+function wrapCells(rows: readonly (readonly string[])[], widths: readonly number[]): string[][] {
+  return rows.flatMap((row) => {
+    const cells = row.map((cell, index) => {
+      const width = widths[index] ?? Infinity;
+      return widthOf(cell) <= width ? [cell] : wrap(cell, width);
+    });
+    const length = Math.max(...cells.map((lines) => lines.length));
+    return Array.from({ length }, (_, line) => cells.map((lines) => lines[line] ?? ''));
+  });
+}

@@ -19,7 +19,9 @@ export async function chooseLegs(
 ): Promise<readonly string[]> {
   if (!environment.canAsk) throw missing;
   const devices = usableAsLegs(paths, await scanStorage(paths, [], environment.cwd), sizeBytes);
-  if (devices.length > 0) environment.printError(`${formatDevices(devices, true).join('\n')}\n`);
+  const width = environment.stderrIsTerminal ? environment.stderrColumns() : Infinity;
+  if (devices.length > 0)
+    environment.printError(`${formatDevices(devices, width, true).join('\n')}\n`);
   const answer = await environment.prompt(`${question}: `);
   const words = answer.split(/\s+/).filter(Boolean);
   if (words.length === 0) throw missing;

@@ -46,6 +46,8 @@ import { filePath } from '../../state-dir/paths.ts';
 import { readStoredSettings, writeSettings } from '../../state-dir/settings-file.ts';
 import { sharedUseError } from '../../status/backup-problem.ts';
 import { formatLossOfSums } from '../../status/damage-advice.ts';
+import { findObstacles } from '../../status/find-obstacles.ts';
+import { formatObstacle } from '../../status/protections.ts';
 import type { PreparedPolicies, SharedFacts } from '../../store/mirror-store.ts';
 import { findShorterHistory } from '../backup/backup-history.ts';
 import { refuseUnfitDirectories } from '../backup/backup-source.ts';
@@ -115,6 +117,7 @@ export async function changeSettings(
           ...losses,
           ...unused,
           ...ofTarget,
+          ...warnOfObstacles(mirror, plan.definition, given),
           ...findSharedKeys(plan),
           ...notes,
           ...warnings,
@@ -153,6 +156,18 @@ async function computeNewSums(
 ): Promise<string[]> {
   const areNew = settingsOf(after).checksums && !settingsOf(before).checksums;
   return areNew && daemon !== 'silent' ? await computeChecksums(mirror, definition) : [];
+}
+
+/** Only of what `given` switches on. */
+function warnOfObstacles(
+  { paths, name }: MirrorAccess,
+  { legs }: MirrorDefinition,
+  given: readonly SettingPair[],
+): string[] {
+  const { hooks, 'backup-to': backupDirectory } = settingsOf(
+    given.filter(([, text]) => text !== ''),
+  );
+  return findObstacles(paths, { name, hooks, backupDirectory, legs }).map(formatObstacle);
 }
 
 /** As far as the legs can be written now; the next activation labels them in any case. Returns warnings. */

@@ -395,7 +395,17 @@ export const reportedStatus = object({
 export type MirrorStatus = Omit<ValueOf<typeof reportedStatus>, 'verdict' | 'unknownProblems'> & {
   readonly unknownProblems: readonly string[];
   readonly verdict: Verdict;
+  /** Found by the machine that asks; absent if there is none. They do not count for the health. */
+  readonly obstacles?: readonly Obstacle[];
 };
+
+/** Why a protection that is switched on would not help. */
+export interface Obstacle {
+  readonly protection: 'alerts' | 'backups';
+  /** `sendmail is missing`, `on the disk of a leg` */
+  readonly text: string;
+  readonly remedy: string;
+}
 
 /** A key of the status, or `KEY.PART` for a part of its value or of each of its items. */
 export type UnknownKey =

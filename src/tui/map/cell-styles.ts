@@ -10,6 +10,7 @@
  *
  * The theme's RGB values are reduced to what the terminal supports.
  */
+import type { ColourDepth } from '../../core/colour-depth.ts';
 import { LEG_COUNT_MAX } from '../../core/units.ts';
 import type { Rgb, Theme, ThemeColour } from '../theme.ts';
 import { USE } from '../watch/machine-watch.ts';
@@ -42,7 +43,7 @@ const FEW = COLOURS_MAX;
 const INVERSE = 2 * COLOURS_MAX;
 
 /** Number of colours of the terminal; 0: none. */
-export type ColourDepth = 0 | 16 | 256 | 16_777_216;
+export type { ColourDepth };
 
 /** What the map shows: the states of regions, the legs that are out of sync, or who uses them. */
 export type MapContent = 'states' | 'missing' | 'machines';

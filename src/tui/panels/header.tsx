@@ -4,7 +4,7 @@ import { Text } from 'ink';
 import { formatPeriod } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
 import type { MirrorStatus, ShownStatus } from '../../schema/status/mirror-status.ts';
-import { localTimeOf } from '../../status/format-activity.ts';
+import { formatLastCheck, localTimeOf } from '../../status/format-activity.ts';
 import { formatAttached, formatNodes } from '../../status/format-peers.ts';
 import { firstStep, STEP_COLUMNS_MAX } from '../../status/verdict/verdict-words.ts';
 import { advisedActions } from '../actions/advised-actions.ts';
@@ -13,7 +13,6 @@ import {
   formatElapsed,
   formatEta,
   formatLastBackup,
-  formatLastCheck,
   formatLatency,
   formatPercent,
   formatRate,
@@ -243,7 +242,7 @@ function describeCheckAndHooks(status: MirrorStatus): string[] {
     ...(hooks?.some(({ failure }) => failure !== null) ? ['a hook has failed'] : []),
     ...(incidents.length === 0 ? [] : ['`status` lists incidents']),
     ...(backup === null ? [] : [formatLastBackup(backup, status)]),
-    ...(checkSchedule === null ? [] : [formatLastCheck(checkSchedule, status)]),
+    ...(checkSchedule === null ? [] : [formatLastCheck(status)]),
   ];
 }
 

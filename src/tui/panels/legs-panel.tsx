@@ -6,10 +6,10 @@ import { padEnd, widthOf } from '../../core/text-width.ts';
 import { shortLegNames } from '../../schema/leg-names.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { SpareStatus } from '../../schema/status/spare-status.ts';
+import { countLegErrors, formatLastCheck, formatLegState } from '../../status/format-activity.ts';
 import type { Dashboard } from '../dashboard.ts';
 import {
   formatLastBackup,
-  formatLastCheck,
   formatLatency,
   formatRate,
   formatRegionBytes,
@@ -18,7 +18,7 @@ import {
   UNKNOWN,
 } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
-import { formatLegState, meaningOfLeg } from '../mirror-condition.ts';
+import { meaningOfLeg } from '../mirror-condition.ts';
 import type { LegSample } from '../watch/rate-samples.ts';
 import type { PanelProps } from './panel.tsx';
 
@@ -54,8 +54,8 @@ const COLUMNS: readonly Column[] = [
   {
     title: 'ERRORS',
     width: 7,
-    text: ({ leg }) => (leg.readErrors === null ? UNKNOWN : formatShortCount(countErrors(leg))),
-    meaning: ({ leg }) => (countErrors(leg) > 0 ? 'bad' : 'faint'),
+    text: ({ leg }) => (leg.readErrors === null ? UNKNOWN : formatShortCount(countLegErrors(leg))),
+    meaning: ({ leg }) => (countLegErrors(leg) > 0 ? 'bad' : 'faint'),
   },
   {
     ...errorColumn('BAD BLOCKS', 'checksumErrors', (errors) => formatShortCount(errors, 10_000)),
@@ -199,7 +199,7 @@ export function formatLegsFooter({ status }: PanelProps): string {
   const { attention, checkSchedule, backup } = status;
   const parts = [
     backup && formatLastBackup(backup, status),
-    checkSchedule && formatLastCheck(checkSchedule, status),
+    checkSchedule && formatLastCheck(status),
   ];
   return attention.status === '' ? '' : parts.filter(Boolean).join('; ');
 }
@@ -295,10 +295,4 @@ function errorColumn(
     text: ({ leg }) => (leg[count] === null ? UNKNOWN : format(leg[count])),
     meaning: ({ leg }) => ((leg[count] ?? 0) > 0 ? 'bad' : 'faint'),
   };
-}
-
-function countErrors(leg: LegStatus): number {
-  const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = leg;
-  const counts = [readErrors, writeErrors, syncErrors, flushErrors, checksumErrors];
-  return counts.reduce((sum: number, count) => sum + (count ?? 0), 0);
 }

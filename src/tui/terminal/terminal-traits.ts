@@ -1,5 +1,5 @@
 /** Detects what the terminal supports, and adapts the output of ink and blessed to that. */
-import type { ColourDepth } from '../map/cell-styles.ts';
+import { type ColourDepth, colourDepth } from '../../core/colour-depth.ts';
 import { findTheme, type Theme, themeFor } from '../theme.ts';
 
 export interface TerminalTraits {
@@ -14,17 +14,10 @@ export function terminalTraits(
   env: Environment,
   flags: { readonly noColour: boolean; readonly ascii: boolean },
 ): TerminalTraits {
-  const { NO_COLOR = '' } = env;
   return {
-    depth: flags.noColour || NO_COLOR !== '' ? 0 : colourDepth(env),
+    depth: flags.noColour ? 0 : colourDepth(env),
     ascii: flags.ascii || !isUtf8(env),
   };
-}
-
-function colourDepth({ COLORTERM = '', TERM = '' }: Environment): ColourDepth {
-  if (TERM === 'dumb' || TERM.startsWith('vt')) return 0;
-  if (/truecolor|24bit/.test(COLORTERM) || /-direct/.test(TERM)) return 16_777_216;
-  return /256/.test(TERM) ? 256 : 16;
 }
 
 /**

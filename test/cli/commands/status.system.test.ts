@@ -80,6 +80,7 @@ test('formatStatus shows a recovery', () => {
     '     log: disk /data/m0.log, 128 regions of 512 KiB, 34 clean',
     '  export: nbd+unix:///m0?socket=/run/m0.nbd',
     ' clients: qemu-nbd (process 4712)',
+    ' protect: checksums off; alerts unknown; backups off',
   ]);
 });
 
@@ -500,7 +501,7 @@ test('text longer than the terminal is truncated', async () => {
   const { out } = await watched(bench, '1');
   const { lines, scrolled } = await shownOn(60, 8, out);
   expect(scrolled).toBe(0);
-  expect(lines[1]).toBe('The legs are not in sync. There is one copy, on a.img.');
+  expect(lines[2]).toBe('The legs are not in sync. There is one copy, on a.img.');
   expect(lines[6]).toMatch(/^\.{3} and \d+ more rows$/);
 });
 

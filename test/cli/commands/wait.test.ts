@@ -113,7 +113,7 @@ test('on a terminal a bar shows how much is in sync, also while nothing is copie
   const bench = await benchWith(...Array(10).fill(DEGRADED), RUNNING);
   bench.stderrIsTerminal = true;
   const { aside } = await bench.run('wait', 'home', '--until', 'in-sync', '--no-color');
-  expect(aside.startsWith(OBSTACLE)).toBe(true);
+  expect(aside.replaceAll(/\n +/g, ' ').startsWith(OBSTACLE.trimEnd())).toBe(true);
   expect(aside).toMatch(/home: waiting {2}━+─+ {2}50\.0 % of 64 MiB/);
 });
 

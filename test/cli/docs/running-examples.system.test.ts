@@ -36,6 +36,12 @@ function exampleAfter(name: string, heading: string): Step[] {
   return steps;
 }
 
+/** The documents show the status as a terminal gets it. */
+function asOnTerminal(command: string): string {
+  const isStatus = /^mirrorctl status \w+$/.test(command.trim());
+  return isStatus ? `NO_COLOR=1 script -qec '${command.trim()}' /dev/null </dev/null` : command;
+}
+
 /** Runs commands with bash in a scratch directory, and ends their daemons after the test. */
 class Hosts {
   readonly folder = scratchDirectory();
@@ -64,7 +70,7 @@ class Hosts {
     if (/^\w+=/.test(command)) this.#assignments += `${command}\n`;
     const [, activated] = /^mirrorctl activate (\S+)/.exec(command) ?? [];
     if (activated !== undefined) this.#active.set(host, activated);
-    const { all, exitCode } = await this.#shell(host, command);
+    const { all, exitCode } = await this.#shell(host, asOnTerminal(command));
     expect(exitCode, `${command}\n${all}`).toBe(expectedCode);
     const [, leg] = /^mirrorctl leg serve (\S+)/.exec(command) ?? [];
     if (leg !== undefined) {
@@ -241,7 +247,7 @@ testUnless(noEtcd ?? missing('openssl'))(
       printed = await hosts.run(host, local);
       served.push(...(printed.match(/(?<=^serving )nbds:\S+/gm) ?? []));
     }
-    expect(printed).toMatch(/^ +nodes: .+; .+$/m);
+    expect(printed).toMatch(/^ +.+ serves; .+ serves/m);
     expect(printed).toContain('(this one)');
   },
 );

@@ -1,0 +1,57 @@
+/** Finds on this machine what keeps alerts and backups from protecting a mirror, before they are needed. */
+
+import path from 'node:path';
+import { attempt } from '../core/errors.ts';
+import { readMounts } from '../io/identity/mount-table.ts';
+import { disksOfPlace, isKnownAbsent } from '../io/identity/quiet-paths.ts';
+import { isNbdUri } from '../schema/nbd-uri.ts';
+import { mailSettingOf } from '../schema/settings/setting-rules.ts';
+import type { Obstacle } from '../schema/status/mirror-status.ts';
+import { readAttachment } from '../state-dir/attachment-file.ts';
+import type { StatePaths } from '../state-dir/paths.ts';
+import { isAlertHook } from './protections.ts';
+
+export interface ProtectionSetup {
+  readonly name: string;
+  readonly hooks: readonly { readonly event: string; readonly command: string }[];
+  readonly backupDirectory: string | null;
+  readonly legs: readonly { readonly path: string }[];
+}
+
+export function findObstacles(paths: StatePaths, setup: ProtectionSetup): Obstacle[] {
+  const commands = setup.hooks.filter(isAlertHook).map(({ command }) => command);
+  const ofAlerts = commands.flatMap(findMissingProgram);
+  return [...ofAlerts, ...findBackupsBesideData(paths, setup)];
+}
+
+/** Only the shell knows what other commands need. */
+function findMissingProgram(command: string): Obstacle[] {
+  if (mailSettingOf(command) !== null) {
+    const mounts = readMounts();
+    const { PATH = '' } = process.env;
+    const directories = [...PATH.split(':'), '/usr/sbin'].filter(path.isAbsolute);
+    if (!directories.every((one) => isKnownAbsent(path.join(one, 'sendmail'), mounts))) return [];
+    const remedy = "install a program that provides it, such as Debian's exim4 or msmtp-mta";
+    return [{ protection: 'alerts', text: 'sendmail is missing', remedy }];
+  }
+  const program = /^\/[\w./+-]+(?= |$)/.exec(command)?.[0];
+  if (program === undefined || !isKnownAbsent(program, readMounts())) return [];
+  const remedy = 'install it, or correct the hook';
+  return [{ protection: 'alerts', text: `${program} is missing`, remedy }];
+}
+
+function findBackupsBesideData(paths: StatePaths, setup: ProtectionSetup): Obstacle[] {
+  const { name, backupDirectory, legs } = setup;
+  if (backupDirectory === null) return [];
+  const mounts = readMounts();
+  const disks = disksOfPlace(backupDirectory, mounts);
+  const sharesDisk = (place: string): boolean =>
+    !isNbdUri(place) && disksOfPlace(place, mounts).some((disk) => disks.includes(disk));
+  const remedy = 'one failure can destroy both, so use a directory on another disk';
+  const attached = attempt(() => readAttachment(paths, name));
+  const device = attached.ok ? attached.value?.device : undefined;
+  if (device?.startsWith('/dev/') && sharesDisk(device))
+    return [{ protection: 'backups', text: 'on the mirror itself', remedy }];
+  if (!legs.some((leg) => sharesDisk(leg.path))) return [];
+  return [{ protection: 'backups', text: 'on the disk of a leg', remedy }];
+}

@@ -1,0 +1,76 @@
+/**
+ * Says whether checksums, alerts and backups protect a mirror, in the line that `status` and the
+ * dashboard always show:
+ *
+ *   checksums on, but cover nothing yet   alerts on, but sendmail is missing   backups off
+ */
+
+import { isUnknown, type MirrorStatus, type Obstacle } from '../schema/status/mirror-status.ts';
+
+export interface Protection {
+  readonly name: 'checksums' | 'alerts' | 'backups';
+  readonly state: 'on' | 'off' | 'unknown';
+  /** Why it does not protect, although it is on; null: it does. */
+  readonly flaw: string | null;
+}
+
+export const isAlertHook = ({ event }: { readonly event: string }): boolean =>
+  event === 'health-changed' || event === 'any';
+
+export function protectionsOf(status: MirrorStatus): Protection[] {
+  return [checksumsOf(status), alertsOf(status), backupsOf(status)];
+}
+
+export function formatProtection({ name, state, flaw }: Protection): string {
+  return flaw === null ? `${name} ${state}` : `${name} on, but ${flaw}`;
+}
+
+/** For the command that has switched the protection on. */
+export function formatObstacle({ protection, text, remedy }: Obstacle): string {
+  const what = protection === 'alerts' ? 'alerts cannot be sent, because' : 'the backups are';
+  return `${what} ${text}; ${remedy}`;
+}
+
+const obstacleTo = (name: Obstacle['protection'], { obstacles }: MirrorStatus): string | null =>
+  obstacles?.find(({ protection }) => protection === name)?.text ?? null;
+
+function checksumsOf(status: MirrorStatus): Protection {
+  const name = 'checksums';
+  if (status.checksums === null)
+    return { name, state: isUnknown(status, name) ? 'unknown' : 'off', flaw: null };
+  const { problem, healingStopped, coveredBytes, hintedBytes } = status.checksums;
+  if (problem !== null) return { name, state: 'on', flaw: 'unusable' };
+  if (healingStopped) return { name, state: 'on', flaw: 'healing has stopped' };
+  const isEmpty =
+    coveredBytes === 0 && !hintedBytes && !isUnknown(status, 'checksums.coveredBytes');
+  return { name, state: 'on', flaw: isEmpty ? 'cover nothing yet' : null };
+}
+
+function alertsOf(status: MirrorStatus): Protection {
+  const name = 'alerts';
+  const hooks = status.hooks?.filter(isAlertHook);
+  if (hooks === undefined) return { name, state: 'unknown', flaw: null };
+  if (hooks.length === 0) return { name, state: 'off', flaw: null };
+  const failed = hooks.some(({ failure }) => failure !== null) ? 'a hook has failed' : null;
+  return { name, state: 'on', flaw: obstacleTo(name, status) ?? failed };
+}
+
+/** Backups that are made by hand, or by a timer of the administrator, also count. */
+function backupsOf(status: MirrorStatus): Protection {
+  const name = 'backups';
+  const { backup } = status;
+  const isLastUnknown = isUnknown(status, 'backup.lastSuccess');
+  if (backup === null || (backup.directory ?? backup.lastSuccess) === null) {
+    const isKnown = !isUnknown(status, 'backup') && !isLastUnknown;
+    return { name, state: isKnown ? 'off' : 'unknown', flaw: null };
+  }
+  const flaws = [
+    status.problems.includes('backups-failed') && 'not served',
+    backup.failures.length > 0 && 'a job has failed',
+    backup.overdue && 'overdue',
+    obstacleTo(name, status),
+    backup.lastSuccess === null && !isLastUnknown && 'none is made yet',
+    backup.everySeconds === null && 'not scheduled',
+  ];
+  return { name, state: 'on', flaw: flaws.find((flaw) => typeof flaw === 'string') ?? null };
+}
