@@ -142,7 +142,11 @@ function ask(mirror: ChangeableMirror, change: MirrorChange): PlannedChange['ans
   const { definition, stateFile, disputed } = mirror;
   const legs = definition.legs.map((_, leg) => copyOn(mirror, leg as LegIndex));
   const lost = stateFile?.lost ?? NO_BYTES;
-  return findLastCopies({ definition, legs, lost, disputed: disputed() }, change);
+  const witnessed = legs.flatMap(({ current }, leg) =>
+    stateFile?.legs[leg]?.isWitness ? current : [],
+  );
+  const known = { definition, legs, lost, disputed: joinRanges([...disputed(), ...witnessed]) };
+  return findLastCopies(known, change);
 }
 
 function formatAnswer(

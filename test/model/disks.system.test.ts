@@ -55,6 +55,33 @@ test.each(
   expect((await replay(machine, `disks ${steps}`.split('; '))).violation).toBeNull();
 });
 
+const AWAY_FOR_LONG = 'unplug a; unplug b; sleep 660';
+
+async function lastAnswer(steps: string): Promise<string> {
+  const transcript: string[] = [];
+  expect((await replay(machine, `disks ${steps}`.split('; '), transcript)).violation).toBeNull();
+  return transcript.slice(transcript.findLastIndex((line) => !line.startsWith(' '))).join('\n');
+}
+
+test('a disk without a label that has one of two versions is not overwritten after a long absence', async () => {
+  const differing = `bare 2; ${AWAY_FOR_LONG}; visit a 124k+4k; plug a; plug b; sleep 9`;
+  const absent = `unplug b; sleep 660; deactivate m; plug b`;
+  expect(await lastAnswer(`${differing}; ${absent}; ${ACTIVATE}`)).toContain('only right version');
+});
+
+test.each([
+  ['deactivate m; plug a; plug b; resize m 64k --yes', 'activate m'],
+  ['deactivate m; plug a; plug b; leg remove m b', 'may have the right data'],
+  ['plug a; sleep 3; leg remove m b', 'may have the right data'],
+])('a doubt does not end without a word by: %s', async (steps, answer) => {
+  expect(await lastAnswer(`sata 2; ${AWAY_FOR_LONG}; ${steps}`)).toContain(answer);
+});
+
+test('a disk that is late for an activation in doubt is not held', async () => {
+  const late = `deactivate m; plug a; ${ACTIVATE}; write 80k+4k; flush; plug b; sleep 9; status m`;
+  expect(await lastAnswer(`sata 2; ${AWAY_FOR_LONG}; ${late}`)).toContain('All data is safe');
+});
+
 test('a label that fails as its disk leaves costs a server no writes', async () => {
   const history =
     `disks etcd 2; unplug a; sleep 8; plug a; crash; ${ACTIVATE}; ` +

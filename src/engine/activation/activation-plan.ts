@@ -188,7 +188,8 @@ function findAbsent(input: PlanInput, { stateFile, blank, verdicts }: Recognized
   const stopped = !stateFile.open && stateFile.hints !== undefined ? stateFile.session : null;
   return stateFile.legs.flatMap(({ missesSince, unfilled }, leg) => {
     // A copy may be all that is left of the leg, but decides nothing, because its age is unknown.
-    const isCopy = verdicts[leg]?.kind === 'unproved' && hasOwnLabel(input, leg);
+    const isOwn = hasOwnLabel(input, leg) || verdicts[leg]?.evidence === 'absence';
+    const isCopy = verdicts[leg]?.kind === 'unproved' && isOwn;
     if (unfilled || (blank.includes(legIndex(leg)) && !isCopy)) return [];
     const isAway = isCopy || isMissing(input.found[leg]);
     return (missesSince === null ? isAway : missesSince === stopped) ? [legIndex(leg)] : [];
@@ -211,8 +212,13 @@ function isRecordCurrent(input: PlanInput, { stateFile }: RecognizedLegs): boole
   return !isOtherLog(input, stateFile) || stateFile?.legs.every(isUnchanged) === true;
 }
 
-function findDoubts({ source }: PlanInput, { inDoubt }: RecognizedLegs): ActivationPlan['inDoubt'] {
-  return source === null && inDoubt.length > 0 ? inDoubt : undefined;
+function findDoubts(input: PlanInput, legs: RecognizedLegs): ActivationPlan['inDoubt'] {
+  // A core log has a missing leg overwritten when it returns, so its mark as a witness would not last.
+  const witnesses = (legs.stateFile?.legs ?? []).flatMap(({ isWitness }, leg) =>
+    isWitness && input.definition.log.type === 'core' ? [legIndex(leg)] : [],
+  );
+  const inDoubt = [...new Set([...legs.inDoubt, ...witnesses])];
+  return input.source === null && inDoubt.length > 0 ? inDoubt : undefined;
 }
 
 /**

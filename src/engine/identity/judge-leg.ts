@@ -169,8 +169,10 @@ function doubtWithoutStamp(
 }
 
 /** Then it is the same disk, whatever else identifies it. */
-function hasStayedConnected({ connection }: KnownLeg, found: FoundLeg): boolean {
+function hasStayedConnected({ connection, identity }: KnownLeg, found: FoundLeg): boolean {
   if (connection?.sequence == null) return false;
+  // The partitions of a disk share its connection.
+  if (parseMedium(identity ?? '').start !== parseMedium(found.identity ?? '').start) return false;
   const { boot, sequence } = found.connection ?? {};
   return connection.boot === boot && connection.sequence === sequence;
 }

@@ -19,6 +19,7 @@ import { isUnusedLog, planNextActivation } from '../../engine/activation/activat
 import type { LegSyncState, MirrorChange } from '../../engine/changes/change-rules.ts';
 import { clearedPlace, findLegIndex, previousLegs } from '../../engine/changes/change-rules.ts';
 import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
+import { wholeOf } from '../../engine/changes/last-copy.ts';
 import { type FoundLeg, isProved, UNRECOGNIZABLE } from '../../engine/identity/judge-leg.ts';
 import type { RecognizedLegs } from '../../engine/identity/recognize-legs.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
@@ -136,6 +137,8 @@ async function readMirror(
   if (outdated.length > 0 && !isMove) {
     throw new MirrorError('LEG_CHANGED', `${name}: ${outdated.join('; ')}`, { mirror: name });
   }
+  const isInDoubt = legs.inDoubt.length > 0 && definition.legs.length > 1;
+  if (isInDoubt && change.change === 'resize') throw notComparedError(name);
   return {
     definition,
     bridge,
@@ -147,7 +150,7 @@ async function readMirror(
     refuseLegsInUse: (next) => refuseLegsInUse(paths, next),
     syncState: findSyncState(definition, legs, found),
     damage: stateFile?.legs.map(({ damage }) => damage) ?? [],
-    disputed: () => readDisputed(paths, definition),
+    disputed: () => (isInDoubt ? wholeOf(definition) : readDisputed(paths, definition)),
     tentative: findTentativeSums(paths, definition, stateFile),
     outOfSync: null,
     // What was written to a leg while it was offline is unknown, so it then gets a complete copy.
@@ -184,14 +187,14 @@ function withNewFile(
 
 async function applyChange(
   paths: StatePaths,
-  { bridge, proved, copies }: InactiveMirror,
+  { definition: followed, bridge, proved, copies }: InactiveMirror,
   planned: PlannedChange,
   losses: readonly ContentLoss[],
 ): Promise<ChangePlan> {
   const { before, definition, stateFile, devices, fileGrowth, logGrowth } = planned;
   if (bridge !== null) {
     writeStateFile(paths, before.name, bridge);
-    writeDefinition(paths, before);
+    writeDefinition(paths, followed);
   }
   if (definition.sizeBytes < before.sizeBytes) {
     new BackupFile(paths, before.name).storeLine(LINE_AFTER_SHRINKING);
@@ -232,6 +235,13 @@ function resizeUnusedLog(definition: MirrorDefinition, devices: readonly OpenDev
     const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
     writeStart({ path: log.path, sizeBytes: byteCount(bytes.length) }, newLogHeader(regionCount));
   });
+}
+
+/** A resize gives the disks new stamps, which would end the doubt. */
+function notComparedError(name: string): MirrorError {
+  const message = `another computer may have written to a disk of ${name} while it was away`;
+  const hint = [step('to compare the legs first: ', command`mirrorctl activate ${name} --detach`)];
+  return new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
 }
 
 function refuseChange({ name, readOnly }: MirrorDefinition, { change }: MirrorChange): void {

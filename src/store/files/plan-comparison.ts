@@ -17,6 +17,7 @@ import type { ActivationPlan, PlanInput } from '../../engine/activation/activati
 import { findIntactLegs } from '../../engine/activation/activation-plan.ts';
 import { wholeOf } from '../../engine/changes/last-copy.ts';
 import { markedRanges, tentativeRanges } from '../../engine/checksums/resume-sums.ts';
+import { isMissing } from '../../engine/identity/recognize-legs.ts';
 import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state-dir/check-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { isLogRestored } from './restored-log.ts';
@@ -62,7 +63,10 @@ function findUnlogged(input: PlanInput, plan: ActivationPlan): ByteRanges {
 }
 
 /** Marked regions recover as usual. A core log would have the whole mirror copied from one leg. */
-function findClean({ definition }: PlanInput, plan: ActivationPlan): ByteRanges {
+function findClean({ definition, found }: PlanInput, plan: ActivationPlan): ByteRanges {
+  // The missing legs become witnesses, and are compared when they return.
+  const isAlone = found.filter((leg) => !isMissing(leg)).length === 1;
+  if (isAlone && plan.area !== null) return NO_BYTES;
   const marked = plan.area === null ? NO_BYTES : joinRanges([...markedRanges(plan)]);
   return withoutBytes(wholeOf(definition), marked);
 }

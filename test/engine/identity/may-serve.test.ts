@@ -1,8 +1,9 @@
 /** Tries each input of the rule, and checks what must hold whatever its table says. */
 import { expect, test } from 'vitest';
 import { findCacheLoss } from '../../../src/engine/identity/cache-loss.ts';
-import { compareMedia, UNRECOGNIZABLE } from '../../../src/engine/identity/judge-leg.ts';
+import { compareMedia, judgeLeg, UNRECOGNIZABLE } from '../../../src/engine/identity/judge-leg.ts';
 import { isServing, mayServe, sourceAmong } from '../../../src/engine/identity/may-serve.ts';
+import { NO_LINEAGE } from '../../../src/schema/lineage.ts';
 import { formatNvmeName, shareIdentity } from '../../../src/schema/medium.ts';
 import { withFlag } from '../../../src/schema/stamp-notes.ts';
 
@@ -97,6 +98,20 @@ test('a disk has lost its cache if it was connected again after its last use wit
   expect(lossOf(null, { boot: 'two' })).toBe('restarted');
   expect(lossOf('one:7 12:0', { sequence: '8' })).toBeNull();
   expect(lossOf(withFlag(null, 'unflushed'), {})).toBe('seen');
+});
+
+test('a clone on another partition of the same disk is a copy', () => {
+  const connection = { boot: 'one', sequence: '7' };
+  const mirror = { ...NO_LINEAGE, uuid: 'm', generation: 1 };
+  const label = { ...mirror, mirror: 'm', leg: 'a' };
+  const known = { uuid: 'a', generation: 1, missesSince: null, stamp: null, connection };
+  const judgeAt = (start: number) =>
+    judgeLeg(
+      mirror,
+      { ...known, identity: 'disk naa.1 from 2048' },
+      { ...UNRECOGNIZABLE, label, connection, identity: `disk naa.1 from ${start}` },
+    );
+  expect([judgeAt(2048).kind, judgeAt(4096).evidence]).toEqual(['current', 'copy']);
 });
 
 test('NVMe drives that share a number are told apart by their serial numbers', () => {

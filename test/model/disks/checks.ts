@@ -15,7 +15,7 @@ export interface Moment {
   readonly bay: Bay;
   readonly ledger: Ledger;
   readonly nowMs: number;
-  /** There was a crash, or a leg was away while the legs were being compared. */
+  /** There was a crash, or a leg was away while the legs differed or were being compared. */
   readonly mayHold: boolean;
 }
 

@@ -180,7 +180,8 @@ export class Run {
     this.#note(this.#bay.takeMessages());
     if (status.attention.status !== before) this.#note(`status: ${status.attention.status}`);
     const serving = findServing(this.#moment);
-    this.#mayHold ||= status.uncomparedRegions > 0 && serving.length < status.legs.length;
+    const isDisputed = status.uncomparedRegions > 0 || Boolean(status.mismatchedRegions);
+    this.#mayHold ||= isDisputed && serving.length < status.legs.length;
     this.#noteTimeout();
     if (serving.length > 0) this.#noteServing(serving);
     const isOutage = status.active && serving.length === 0;
