@@ -123,6 +123,8 @@ test('a refusal that advises another option is one key from the plan with it', a
   await scene.activate();
   await scene.do('deactivate', 'm');
   damage(scene.logFile, 0, Buffer.alloc(512, 7));
+  // With a history, the first advice is to restore the log.
+  rmSync(scene.logFile.replace(/log$/, 'history'));
   const { plan, enter } = await openReader(scene);
   const refusal = (await plan(['activate', 'm'])).join();
   expect(refusal).toContain('add --init-log');

@@ -93,3 +93,12 @@ test.each([
   const { exitCode, stderr } = await mirror.run('activate', 'm', ...flags);
   expect([exitCode, stderr]).toEqual([64, expect.stringContaining(message)]);
 });
+
+test('on a terminal, activate --detach points to the dashboard', async () => {
+  const mirror = await newMirror();
+  const env = { MIRRORCTL_STATE_DIR: mirror.stateDir, NO_COLOR: '1' };
+  const screen = new PtyScreen(MIRRORCTL, ['activate', 'm', '--detach'], { env });
+  onTestFinished(() => screen.kill());
+  await screen.until(/mirrorctl tui m$/m);
+  await mirror.do('deactivate', 'm');
+});
