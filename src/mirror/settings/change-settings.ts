@@ -103,6 +103,8 @@ export async function changeSettings(
     }
     const losses = await confirmLosses(mirror, change, plan);
     const ofTarget = prepareTarget(mirror, plan.definition, given, plan.shared, change.dryRun);
+    const obstacles = warnOfObstacles(mirror, plan.definition, given);
+    const ofSetup = [...ofTarget, ...obstacles, ...findSharedKeys(plan)];
     const policies = changes.filter(({ key, before, after }) => isPolicy(key) && before !== after);
     const changed = policiesOf(policies.map(({ key, after }) => [key, after]));
     if (policies.length > 0) prepared = await preparePolicies(mirror, changed);
@@ -113,15 +115,7 @@ export async function changeSettings(
       return {
         settings,
         changes,
-        warnings: [
-          ...losses,
-          ...unused,
-          ...ofTarget,
-          ...warnOfObstacles(mirror, plan.definition, given),
-          ...findSharedKeys(plan),
-          ...notes,
-          ...warnings,
-        ],
+        warnings: [...losses, ...unused, ...ofSetup, ...notes, ...warnings],
       };
     };
     if (change.dryRun) return reportWith(predict(daemon, changes));
