@@ -20,6 +20,7 @@ import { formatLegsFooter, formatVisibleLegs, LegsPanel } from './panels/legs-pa
 import { LogPanel } from './panels/log-panel.tsx';
 import { formatMachineKeys, formatMembers, MachinesPanel } from './panels/machines-panel.tsx';
 import { formatChartTime, PanelFrame, type PanelProps } from './panels/panel.tsx';
+import { ProtectionLine } from './panels/protection-line.tsx';
 import { RecoveryPanel } from './panels/recovery-panel.tsx';
 import { RegionPanel } from './panels/region-panel.tsx';
 import { TrafficPanel } from './panels/traffic-panel.tsx';
@@ -98,6 +99,7 @@ export function App({ dashboard, ink }: AppProps) {
           ))}
         </Box>
       ))}
+      {overview === null ? <ProtectionLine dashboard={dashboard} /> : null}
       <KeyBar dashboard={dashboard} />
       <OverlayBox dashboard={dashboard} />
     </Box>

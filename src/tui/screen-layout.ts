@@ -11,6 +11,7 @@
  *            overview      painter: the whole mirror in one row
  *            panels        one or two rows of panels, two or three in a row
  *            strip         events and backups, in the rows that the map does not need
+ *            protections   checksums, alerts and backups
  *   last     keys
  *
  * The caption of a demonstration comes before the header.
@@ -67,6 +68,7 @@ export interface MapNeeds {
 }
 
 const HEAD_ROWS = 5;
+const PROTECTION_ROWS = 1;
 const KEY_ROWS = 1;
 const MAP_ROWS_MIN = 5;
 const STRIP_ROWS_MIN = 5;
@@ -81,7 +83,7 @@ export function layOutScreen(
 ): ScreenLayout {
   const isTooSmall = columns < COLUMNS_MIN || rows < ROWS_MIN;
   const headRows = HEAD_ROWS + (needs.hasCaption ? captionHeight(columns) : 0);
-  const body = Math.max(0, rows - headRows - KEY_ROWS);
+  const body = Math.max(0, rows - headRows - PROTECTION_ROWS - KEY_ROWS);
   const { panelRows, panelColumns } = gridFor(mode, columns, rows, needs.panelCount);
   const panelHeight = panelHeightFor(mode, rows, body, needs);
   const free = isTooSmall ? 0 : body - panelRows * panelHeight;
@@ -169,7 +171,7 @@ export function listHeight({ map }: ScreenLayout): number {
 }
 
 function panelHeightFor(mode: PanelMode, rows: number, body: number, needs: MapNeeds): number {
-  const height = rows >= 46 ? 9 : rows >= 30 ? 8 : 7;
+  const height = rows >= 46 ? 9 : rows >= 30 ? 8 : 6;
   if (mode !== 'focused') return Math.min(height, needs.legRows ?? rows);
   const enlarged = Math.max(height, body - Math.max(MAP_ROWS_MIN, Math.floor(body / 3)));
   return Math.min(enlarged, needs.enlargedRows ?? rows);

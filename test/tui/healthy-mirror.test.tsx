@@ -88,3 +88,9 @@ test('an offset has four digits at most, and is not repeated', () => {
   const labels = offsetLabels([2 ** 40, null, 2 ** 40 + 1]);
   expect(labels.map((label) => label.trim())).toEqual(['1T', '', '']);
 });
+
+test('the row above the keys says which protections are on', async () => {
+  const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
+  const lines = await dashboard.until(/clean 800/);
+  expect(lines[22]).toMatch(/^ checksums off {3}alerts \w+ {3}backups off/);
+});

@@ -46,7 +46,7 @@ test('a single region out of sync is visible on the map, and n moves the cursor 
 
 test('+ shows fewer regions, and 0 shows the whole mirror', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(8000));
-  await dashboard.until(/all 8,000 regions, 16 per cell/);
+  await dashboard.until(/all 8,000 regions, 19 per cell/);
   dashboard.press('+');
   await dashboard.until(/regions 3,000 - 4,999 of 8,000/);
   dashboard.press('0');

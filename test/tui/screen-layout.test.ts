@@ -28,7 +28,7 @@ test('the map has no empty row, and the panels fill the rest of the screen', () 
           const { y, height } = layout.map;
           const panels = placePanels(layout, focused, PANELS).flat();
           const area = panels.reduce((sum, { rect }) => sum + rect.width * rect.height, 0);
-          expect(area).toBe(columns * (rows - 1 - y - height));
+          expect(area).toBe(columns * (rows - 2 - y - height));
           if (height === 0) continue;
           const count = needs.regionCount;
           const width = columns - OFFSET_COLUMNS;

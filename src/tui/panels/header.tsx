@@ -6,6 +6,7 @@ import { widthOf } from '../../core/text-width.ts';
 import type { MirrorStatus, ShownStatus } from '../../schema/status/mirror-status.ts';
 import { formatLastCheck, localTimeOf } from '../../status/format-activity.ts';
 import { formatAttached, formatNodes } from '../../status/format-peers.ts';
+import { isAlertHook } from '../../status/protections.ts';
 import { firstStep, STEP_COLUMNS_MAX } from '../../status/verdict/verdict-words.ts';
 import { advisedActions } from '../actions/advised-actions.ts';
 import type { Dashboard } from '../dashboard.ts';
@@ -239,8 +240,11 @@ function findLongStep({ advice, legs }: MirrorStatus, columns: number): string |
 function describeCheckAndHooks(status: MirrorStatus): string[] {
   const { checkSchedule, hooks, incidents, backup } = status;
   return [
-    ...(hooks?.some(({ failure }) => failure !== null) ? ['a hook has failed'] : []),
-    ...(incidents.length === 0 ? [] : ['`status` lists incidents']),
+    // The row of the protections has those for alerts.
+    ...(hooks?.some((hook) => hook.failure && !isAlertHook(hook)) ? ['a hook has failed'] : []),
+    ...(incidents.length === 0
+      ? []
+      : [`${incidents.length} ${incidents.length === 1 ? 'incident' : 'incidents'}: see status`]),
     ...(backup === null ? [] : [formatLastBackup(backup, status)]),
     ...(checkSchedule === null ? [] : [formatLastCheck(status)]),
   ];

@@ -78,7 +78,7 @@ test('the alert shows the clients if every region is in sync', () => {
 test('the alert shows the last check and a failed hook within 80 columns', () => {
   const checkSchedule = { lastCompleteAt: '', ageSeconds: 3e5, everySeconds: null, dueAt: null };
   const failure = { at: '', reason: 'exit code 1' };
-  const hooks = [{ event: 'any', command: 'false', runningSeconds: null, failure }];
+  const hooks = [{ event: 'mismatch', command: 'false', runningSeconds: null, failure }];
   const [line] = alertOf({ status: { checkSchedule, hooks } });
   expect(line).toBe(
     ' All data is safe on a.img and b.img.  a hook has failed; last check 3 days ago',
