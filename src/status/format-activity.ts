@@ -49,8 +49,18 @@ export function countLegErrors(leg: LegStatus): number {
 
 export function formatLastCheck(status: MirrorStatus): string {
   const ageSeconds = status.checkSchedule?.ageSeconds ?? null;
-  if (ageSeconds !== null) return `last check ${formatPeriod(ageSeconds)} ago`;
+  if (ageSeconds !== null) return `last check ${formatAge(ageSeconds)}`;
   return isUnknown(status, 'checkSchedule.lastCompleteAt')
     ? 'last check unknown'
     : 'no complete check yet';
+}
+
+/** Below a minute it does not count, so that the screen stays calm. */
+export function formatAge(seconds: number): string {
+  return seconds < 60 ? 'just now' : `${formatSpan(seconds)} ago`;
+}
+
+export function formatSpan(seconds: number): string {
+  const isInMinutes = seconds < 2 * 3600 && seconds !== 3600;
+  return isInMinutes ? `${Math.max(1, Math.floor(seconds / 60))} min` : formatPeriod(seconds);
 }

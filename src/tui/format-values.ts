@@ -6,7 +6,7 @@ import type { BackupStatus } from '../schema/backup-record.ts';
 import { type EngineEvent, partsOfAlert } from '../schema/event.ts';
 import { withShortNames } from '../schema/leg-names.ts';
 import { isUnknown, type MirrorStatus } from '../schema/status/mirror-status.ts';
-import { withLocalTimes } from '../status/format-activity.ts';
+import { formatAge, withLocalTimes } from '../status/format-activity.ts';
 
 export const UNKNOWN = '–';
 
@@ -66,8 +66,7 @@ export function formatLastBackup(
   status: MirrorStatus,
 ): string {
   const none = isUnknown(status, 'backup.lastSuccess') ? 'last backup unknown' : 'no backup yet';
-  const last =
-    lastSuccess === null ? none : `backup ${sizes.formatPeriod(lastSuccess.ageSeconds)} ago`;
+  const last = lastSuccess === null ? none : `backup ${formatAge(lastSuccess.ageSeconds)}`;
   if (running) return `${last}, job running`;
   return failures.length > 0 ? `${last}, job failed` : last;
 }

@@ -21,14 +21,15 @@ test('the map has no empty row, and the panels fill the rest of the screen', () 
       screens,
       fc.integer({ min: 5, max: 90 }),
       ({ columns, rows, focused, needs }, list) => {
-        for (const layout of [
-          layOutScreen(columns, rows, 'all', needs),
-          layOutOverview(columns, rows, list, needs),
-        ]) {
+        // The keys are below the panels, and for one mirror also its protections.
+        for (const [layout, rowsBelow] of [
+          [layOutScreen(columns, rows, 'all', needs), 2],
+          [layOutOverview(columns, rows, list, needs), 1],
+        ] as const) {
           const { y, height } = layout.map;
           const panels = placePanels(layout, focused, PANELS).flat();
           const area = panels.reduce((sum, { rect }) => sum + rect.width * rect.height, 0);
-          expect(area).toBe(columns * (rows - 2 - y - height));
+          expect(area).toBe(columns * (rows - rowsBelow - y - height));
           if (height === 0) continue;
           const count = needs.regionCount;
           const width = columns - OFFSET_COLUMNS;

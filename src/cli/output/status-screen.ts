@@ -19,7 +19,7 @@
 
 import { stripVTControlCharacters } from 'node:util';
 import { printable } from '../../core/printable.ts';
-import { formatBytes, formatCount, formatPeriod } from '../../core/sizes.ts';
+import { formatBytes, formatCount } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { formatDisk } from '../../schema/health-record.ts';
@@ -34,10 +34,12 @@ import { formatTakeover } from '../../schema/status/spare-status.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
 import {
   countLegErrors,
+  formatAge,
   formatFaultState,
   formatInactive,
   formatLastCheck,
   formatLegState,
+  formatSpan,
   localTimeOf,
 } from '../../status/format-activity.ts';
 import { formatAttached, formatClients, formatNodes } from '../../status/format-peers.ts';
@@ -363,9 +365,7 @@ function factsOf(status: ObservedStatus, now: Date): string[] {
     formatBytes(sizeBytes),
     legs.length === 1 && 'no redundancy',
     ...(checkSchedule === null ? [] : [formatLastCheck(status), formatNextCheck(status, now)]),
-    backup?.running
-      ? 'a backup is running'
-      : last && `last backup ${formatPeriod(last.ageSeconds)} ago`,
+    backup?.running ? 'a backup is running' : last && `last backup ${formatAge(last.ageSeconds)}`,
   ];
   return facts.filter((fact) => typeof fact === 'string');
 }
@@ -380,7 +380,7 @@ function formatNextCheck(status: ObservedStatus, now: Date): string | null {
   // A period is rounded down, so one of 30 days would begin with 29.
   return seconds < 1
     ? 'a check is due'
-    : `next check in ${formatPeriod(Math.min(seconds * 1.01, everySeconds))}`;
+    : `next check in ${formatSpan(Math.min(seconds * 1.01, everySeconds))}`;
 }
 
 function peersOf(status: ObservedStatus): string[] {

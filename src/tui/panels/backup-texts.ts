@@ -1,22 +1,12 @@
 /** Short texts on backups and checks, for their panel and for the overview. */
 
-import { formatPeriod } from '../../core/sizes.ts';
 import { isUnknown, type MirrorStatus } from '../../schema/status/mirror-status.ts';
+import { formatAge } from '../../status/format-activity.ts';
 import type { Meaning } from '../ink-colours.ts';
 
 export interface Phrase {
   readonly text: string;
   readonly meaning: Meaning | null;
-}
-
-/** Below a minute it does not count, so that the screen stays calm. */
-export function formatAge(seconds: number): string {
-  return seconds < 60 ? 'just now' : `${formatSpan(seconds)} ago`;
-}
-
-export function formatSpan(seconds: number): string {
-  const isInMinutes = seconds < 2 * 3600 && seconds !== 3600;
-  return isInMinutes ? `${Math.max(1, Math.floor(seconds / 60))} min` : formatPeriod(seconds);
 }
 
 export function lastBackup(status: MirrorStatus): Phrase {

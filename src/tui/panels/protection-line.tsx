@@ -9,19 +9,23 @@ import { type Meaning, textColour } from '../ink-colours.ts';
 
 const GAP = '   ';
 
-/** The longest comes first. `status` always has the cause. */
-const WORDINGS: readonly ((protection: Protection) => string)[] = [
-  formatProtection,
-  (one) => (one.flaw === null ? formatProtection(one) : `${one.name}: ${one.flaw}`),
-  (one) => (one.flaw === null ? formatProtection(one) : `${one.name}: see status`),
-];
+/** The longest comes first. The causes give way one by one, because `status` always has them. */
+function wordingsOf(protections: readonly Protection[]): string[][] {
+  const short = (causes: number): string[] =>
+    protections.map((one, index) => {
+      if (one.flaw === null) return formatProtection(one);
+      return `${one.name}: ${index < causes ? one.flaw : 'see status'}`;
+    });
+  const all = [protections.map(formatProtection), ...[3, 2, 1, 0].map(short)];
+  return all.map((texts) => texts.map(printable));
+}
 
 export function ProtectionLine({ dashboard }: { readonly dashboard: Dashboard }) {
   const { source, snapshot } = dashboard.watch;
   // A log alone does not tell the settings of its mirror.
   if (snapshot.status === null || source.kind === 'log') return <Text> </Text>;
   const protections = protectionsOf(snapshot.status);
-  const choices = WORDINGS.map((wording) => protections.map(wording).map(printable));
+  const choices = wordingsOf(protections);
   const fits = (texts: string[]): boolean => widthOf(texts.join(GAP)) < dashboard.layout.columns;
   const texts = choices.find(fits) ?? choices.at(-1) ?? [];
   return (
