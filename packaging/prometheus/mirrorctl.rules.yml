@@ -21,6 +21,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Mirror {{ $labels.mirror }} is at risk: {{ $labels.risk }}; run mirrorctl status'
+      # Also after a repair, until `mirrorctl acknowledge`.
+      - alert: MirrorDiskErrors
+        expr: mirrorctl_disk_incidents > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} had bad sectors or wrong data; run mirrorctl status'
       - alert: MirrorTakenOver
         expr: mirrorctl_takeovers > 0
         labels: { severity: warning }
@@ -57,3 +63,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The metrics of mirrorctl were not written for 15 minutes'
+      # It also fires for a day after a mirror was removed or renamed.
+      - alert: MirrorMetricsVanished
+        expr: max_over_time(mirrorctl_healthy[1d]) unless mirrorctl_healthy
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The metrics of mirror {{ $labels.mirror }} have vanished'
+      - alert: MirrorMetricsAbsent
+        expr: absent(mirrorctl_healthy)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'There are no metrics of any mirror'

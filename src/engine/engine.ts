@@ -310,7 +310,7 @@ export class Engine {
   #applyToVerification(input: VerificationInput): void {
     const cache = this.state.sums?.cache;
     if (input.kind === 'compareEnded')
-      this.check.compareEnded(input.region, input.unreadable, input.difference);
+      this.check.compareEnded(input.region, input.unreadable, input.difference, input.wasMisread);
     else if (input.kind === 'surveyEnded') this.#surveys.ended(input.region, input.survey);
     else if (input.kind === 'holeFound') this.#holeFound(input.length);
     else if (input.kind === 'sumsRead') cache?.readEnded(input.page, input.bytes);

@@ -143,6 +143,8 @@ export type Input =
       readonly unreadable: LegMask;
       /** Among the legs that could be read; null: they are equal. */
       readonly difference: RegionDifference | null;
+      /** They differed, and were equal when they were read again. */
+      readonly wasMisread?: boolean | undefined;
     }
   /** `busyMs`: for how long clients kept the mirror busy since the previous tick (`BusyTimer`). */
   | { readonly kind: 'tick'; readonly now: number; readonly busyMs?: number | undefined }

@@ -38,6 +38,10 @@ const checkTally = object({
   unreadable: count,
   /** Legs that are equal have failed a checksum there. Absent: none. */
   outdated: optional(count),
+  /** A leg could not read some sectors there, and can since they were rewritten. Absent: none. */
+  rewritten: optional(count),
+  /** A read was wrong or has failed there, and was right when it was repeated. Absent: none. */
+  misread: optional(count),
   /** Marked out of sync, so that recovery copies them. */
   repaired: count,
 });
@@ -50,6 +54,8 @@ export const EMPTY_TALLY: CheckTally = {
   different: 0,
   unreadable: 0,
   outdated: undefined,
+  rewritten: undefined,
+  misread: undefined,
   repaired: 0,
 };
 
@@ -185,6 +191,8 @@ export const checkStatus = object({
   differentRegions: count,
   unreadableRegions: count,
   outdatedRegions: optional(count),
+  rewrittenRegions: optional(count),
+  misreadRegions: optional(count),
   repairedRegions: count,
   bytesPerSecond: nullable(amount),
   etaSeconds: nullable(amount),
@@ -222,6 +230,8 @@ export function checkStatusOf(
     differentRegions: tally.different,
     unreadableRegions: tally.unreadable,
     outdatedRegions: tally.outdated,
+    rewrittenRegions: tally.rewritten,
+    misreadRegions: tally.misread,
     repairedRegions: tally.repaired,
     bytesPerSecond: progress?.bytesPerSecond ?? null,
     etaSeconds: progress?.etaSeconds ?? null,
@@ -251,6 +261,12 @@ export function outdatedIn(found: CheckReport | null): Damage[] {
 /** False if the check found a mismatch or a failed checksum, or could not read a leg. */
 export function hasPassed({ different, unreadable, outdated = 0 }: CheckTally): boolean {
   return different + unreadable + outdated === 0;
+}
+
+/** As `hasPassed`, but also false after errors of the hardware that have left no wrong data. */
+export function isFaultless(tally: CheckTally): boolean {
+  const { rewritten = 0, misread = 0 } = tally;
+  return hasPassed(tally) && rewritten + misread === 0;
 }
 
 /** False if the check has left out a region or a leg. One leg has nothing to be compared with. */

@@ -37,6 +37,10 @@ export type Incident = ValueOf<typeof incident>;
 export const isOutdatedSum = ({ kind, path }: Incident): boolean =>
   kind === 'checksums' && path === null;
 
+/** A disk, or the way to it, has failed to return the right data. */
+export const isDiskError = ({ kind }: Incident): boolean =>
+  kind === 'sectors' || kind === 'checksums' || kind === 'vote';
+
 const storedIncident = object({
   ...INCIDENT,
   /** The count that the last alert has reported, and when. */
@@ -99,7 +103,8 @@ const CHANGES_HEALTH: readonly Incident['kind'][] = ['leg', 'sectors', 'vote', '
 
 /** A daemon that crashes each second must not send as many mails: the count must double, or a day pass. */
 export function needsAlert(one: StoredIncident, nowMs: number): boolean {
-  if (CHANGES_HEALTH.includes(one.kind) || one.count === one.alertedCount) return false;
+  const isMisread = one.kind === 'sectors' && one.path === null;
+  if ((CHANGES_HEALTH.includes(one.kind) && !isMisread) || one.count === one.alertedCount) return false;
   const hasMoved = one.kind === 'takeover' || one.kind === 'step-down';
   if (hasMoved && one.count <= TAKEOVERS.withoutPause) return true;
   const pauseMs = hasMoved ? TAKEOVERS.pauseMs : REMIND_EVERY_MS;

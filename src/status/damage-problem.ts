@@ -92,3 +92,6 @@ export function noSumsAttention(name: string, { message, advice }: MirrorError):
   ];
   return { status: `there are no stored checksums: ${message}`, action };
 }
+
+/** For errors that no single disk explains. */
+export const CHECK_SHARED_PARTS = 'check the memory, cables, controller and power supply';

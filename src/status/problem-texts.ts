@@ -38,7 +38,7 @@ import {
   formatUnreadable,
 } from './bytes-problem.ts';
 import { adviseOnDamage, whileReadOnly } from './damage-advice.ts';
-import { healingStoppedAttention } from './damage-problem.ts';
+import { CHECK_SHARED_PARTS, healingStoppedAttention } from './damage-problem.ts';
 import { actionToLook } from './held-legs.ts';
 import {
   AWAY,
@@ -527,6 +527,14 @@ export function healedAttention({ definition, engine }: ActiveObservation): Prob
   const index = counts.indexOf(Math.max(...counts));
   const count = counts[index] ?? 0;
   if (count === 0) return null;
+  if (counts.length > 1 && !counts.includes(0)) {
+    const total = formatCount(counts.reduce((sum, one) => sum + one));
+    return {
+      status: `all legs had wrong data, in ${total} blocks, so the cause is probably not a disk; all of that damage is repaired`,
+      action: [step(CHECK_SHARED_PARTS)],
+      headline: 'All legs had damage, now repaired',
+    };
+  }
   const place = placeOf(definition, index, engine);
   const blocks = count === 1 ? '1 block' : `${formatCount(count)} blocks`;
   return {

@@ -27,6 +27,8 @@ const MIRRORS = {
   late: { backup: { failures: [], overdue: true, lastFailure: null } },
   risky: { log: { type: 'etcd' }, risks: [{ id: 'no-standby', subject: '' }] },
   moved: { log: { type: 'etcd' }, incidents: [{ kind: 'takeover', count: 1 }] },
+  worn: { incidents: [{ kind: 'sectors', count: 200 }] },
+  rotten: { incidents: [{ kind: 'checksums', count: 500 }] },
   mute: { hooks: [{ failure: { at: '', reason: 'exit code 1' } }] },
 };
 
@@ -42,6 +44,8 @@ testUnless(missing('promtool'))('each rule fires for its mirror, and for no othe
   const series = [...lines.matchAll(/^([^#].*) (\S+)$/gm)].map(([, name, value]) => {
     return { series: name, values: `${value}+0x20` };
   });
+  series.push({ series: 'mirrorctl_healthy{mirror="gone"}', values: '1 1 stale' });
+  const absent = [{ labels: '{alertname="MirrorMetricsAbsent"}', value: 1 }];
   const firing = [
     'alertname="MirrorUnhealthy",mirror="degraded"',
     'alertname="MirrorUnhealthy",mirror="damaged"',
@@ -53,6 +57,9 @@ testUnless(missing('promtool'))('each rule fires for its mirror, and for no othe
     'alertname="MirrorBackupOverdue",mirror="late"',
     'alertname="MirrorAtRisk",mirror="risky"',
     'alertname="MirrorTakenOver",mirror="moved"',
+    'alertname="MirrorDiskErrors",mirror="worn"',
+    'alertname="MirrorDiskErrors",mirror="rotten"',
+    'alertname="MirrorMetricsVanished",mirror="gone"',
     'alertname="MirrorMetricsStale"',
   ].map((labels) => ({ labels: `{${labels}}`, value: 1 }));
   const expr = 'sum by (alertname, mirror) (ALERTS{alertstate="firing"})';
@@ -65,6 +72,10 @@ tests:
     input_series: ${JSON.stringify(series)}
     promql_expr_test:
       - { expr: ${JSON.stringify(expr)}, eval_time: 18m, exp_samples: ${JSON.stringify(firing)} }
+  - interval: 1m
+    input_series: []
+    promql_expr_test:
+      - { expr: ${JSON.stringify(expr)}, eval_time: 18m, exp_samples: ${JSON.stringify(absent)} }
 `,
   );
   for (const words of [

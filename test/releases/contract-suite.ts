@@ -67,6 +67,9 @@ const ADDED_FLAG = /^settings: set m --reset --yes: (exit=64|\.error\.code=USAGE
 /** This `fault` is a sentence, which now names the damaged bytes. See docs/upgrading.md. */
 const LOCATED = /^backups, damaged: JSON of backup: \.backups\[\]\.fault=/;
 
+/** Damage that was repaired fails this until it is acknowledged. See CHANGELOG.md. */
+const REPAIRED = /^vote: status --check: exit=0$/;
+
 /** What a scene does not see if its daemon runs in the process of the test. */
 const OF_DETACHING = /: (activate m --detach --on HOOK.*|JSON of activate): /;
 
@@ -86,7 +89,7 @@ export function testScenes(scenes: readonly Scene[]): void {
       const directory = scratchDirectory();
       const build = buildFor(scene, directory);
       const current = await play(scene, build, directory);
-      const excused = [STATE_FILE_VERSION, CORRECTED, ADDED_FLAG, LOCATED];
+      const excused = [STATE_FILE_VERSION, CORRECTED, ADDED_FLAG, LOCATED, REPAIRED];
       if (build.activate !== undefined) excused.push(OF_DETACHING);
       for (const release of RELEASES.filter((one) => canPlay(one, scene))) {
         const recorded = readRecorded(release, scene);

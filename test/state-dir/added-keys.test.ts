@@ -22,6 +22,7 @@ test('a report says that the schedule has paused its check', () => {
   };
   const { report } = readCheckFile({ stateDir: FIXTURES }, definition);
   expect(report).toMatchObject({ state: 'paused', next: 2, scheduled: true });
+  expect(report?.tally).toMatchObject({ rewritten: 1, misread: 1 });
 });
 
 test('an attachment has the settings that its device had before', () => {

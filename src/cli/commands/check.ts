@@ -23,7 +23,7 @@ import type { AllowedCheck } from '../../mirror/mirror-access.ts';
 import {
   type CheckReport,
   hasComparedAll,
-  hasPassed,
+  isFaultless,
   outdatedIn,
   unrepairedIn,
 } from '../../schema/check-report.ts';
@@ -422,8 +422,11 @@ async function printResult(
     // Daemons of the first release name no cause.
     printNotes(environment, [`leg ${path} ${cause ?? 'has failed'}, so it is no good copy`], name);
   }
+  const unread = report.tally.rewritten ? legs.filter(({ readErrors }) => readErrors) : [];
+  const notes = unread.map(({ path }) => `leg ${path} had bad sectors; if they recur, replace it`);
+  printNotes(environment, notes, name);
   const isDone = hasComparedAll(report.tally, report.legs.length) && badLegs.length === 0;
-  return isDone && hasPassed(report.tally) ? EXIT.ok : EXIT.findings;
+  return isDone && isFaultless(report.tally) ? EXIT.ok : EXIT.findings;
 }
 
 async function print(

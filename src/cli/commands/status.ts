@@ -3,6 +3,7 @@
  */
 
 import { colourDepth } from '../../core/colour-depth.ts';
+import { isDiskError } from '../../schema/trouble-record.ts';
 import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { escapeControls } from '../../core/printable.ts';
 import { parseSeconds } from '../../core/sizes.ts';
@@ -107,7 +108,7 @@ export const command: Command = {
   ],
   exitCodes: {
     [EXIT.findings]:
-      'with --check: a mirror is not healthy, or not active although it should be; with --alert: no hook has delivered an alert',
+      'with --check: a mirror is not healthy, has disk errors that are not acknowledged, or is not active although it should be; with --alert: no hook has delivered an alert',
     [EXIT.badConfig]: 'a definition is damaged; the other mirrors are still shown',
   },
 
@@ -207,9 +208,10 @@ function passesCheck({
   shouldBeActive,
   waiting,
   attached,
+  incidents,
 }: ObservedStatus): boolean {
   const isServed = waiting === null ? active || !shouldBeActive : waiting.kind === 'machine';
-  return health === 'ok' && isServed && attached?.stale !== true;
+  return health === 'ok' && isServed && attached?.stale !== true && !incidents.some(isDiskError);
 }
 
 /** A monitor that runs as another user than root finds no mirrors, which must not pass as healthy. */

@@ -21,7 +21,7 @@ import { countMismatches, unrepairedIn } from '../../schema/check-report.ts';
 import { formatOneLeg } from '../../schema/definition.ts';
 import { shortLegNames, typedName } from '../../schema/leg-names.ts';
 import type { DamageGroup } from '../../status/damage-problem.ts';
-import { actionForDamage, formatDamage, groupDamage } from '../../status/damage-problem.ts';
+import { actionForDamage, CHECK_SHARED_PARTS, formatDamage, groupDamage } from '../../status/damage-problem.ts';
 import { localTimeOf } from '../../status/format-activity.ts';
 import { formatShare, speedParts } from './progress.ts';
 import { tableLines } from './text-layout.ts';
@@ -56,6 +56,8 @@ export function formatCheckStatus(check: CheckStatus, mismatched: number | null)
     different: differentRegions,
     unreadable: unreadableRegions,
     outdated: check.outdatedRegions,
+    rewritten: check.rewrittenRegions,
+    misread: check.misreadRegions,
   };
   const left = state === 'finished' ? mismatched : null;
   const result = formatResult(tally, left ?? differentRegions, ', repaired since');
@@ -96,16 +98,18 @@ function resultOf(report: CheckReport): string {
 
 /** `left`: the regions in which the legs still differ. `since` is added if there is none. */
 function formatResult(
-  tally: Pick<CheckTally, 'compared' | 'different' | 'unreadable' | 'outdated'>,
+  tally: Omit<CheckTally, 'skipped' | 'partial' | 'repaired'>,
   left: number,
   since: string,
 ): string {
-  const { compared, different, unreadable, outdated = 0 } = tally;
+  const { compared, different, unreadable, outdated = 0, rewritten = 0, misread = 0 } = tally;
   if (compared + unreadable === 0) return 'no result';
   return [
     ...(different > 0 || outdated === 0 ? [formatDifferences(different, left, since)] : []),
     ...(outdated > 0 ? [`no leg matched the checksums in ${formatRegions(outdated)}`] : []),
     ...(unreadable > 0 ? [`${formatRegions(unreadable)} could not be read`] : []),
+    ...(rewritten > 0 ? [`bad sectors were rewritten in ${formatRegions(rewritten)}`] : []),
+    ...(misread > 0 ? [`a read was wrong only once in ${formatRegions(misread)}`] : []),
   ].join(', ');
 }
 
@@ -165,6 +169,7 @@ function remarkLines(name: string, report: CheckReport): string[] {
           `if another leg has the bytes that could not be read, --repair rewrites them, and so does ${name} itself while it is active`,
         ]
       : []),
+    ...(tally.misread ? [`the disks have the right data; ${CHECK_SHARED_PARTS}`] : []),
     ...(unlisted > 0
       ? [`mismatches of earlier checks, not listed: ${formatRegions(unlisted)}`]
       : []),

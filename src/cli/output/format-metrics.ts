@@ -24,6 +24,7 @@ import {
   type ObservedStatus,
   type UnknownKey,
 } from '../../schema/status/mirror-status.ts';
+import { isDiskError } from '../../schema/trouble-record.ts';
 import { findWeakness } from '../../status/redundancy.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -78,6 +79,7 @@ const KEY_OF_METRIC: Readonly<Partial<Record<string, UnknownKey>>> = {
   lost_bytes: 'lostRanges',
   standbys: 'standbys',
   takeovers: 'incidents',
+  disk_incidents: 'incidents',
   checksummed_bytes: 'checksums.coveredBytes',
   failed_hooks: 'hooks.failure',
   backup_failed: 'backup.failures',
@@ -126,6 +128,11 @@ function mirrorMetrics(mirrors: readonly ObservedStatus[]): Metric[] {
       'healed_blocks_total',
       'Damaged blocks that were rewritten',
       ({ checksums }) => checksums?.healedBlocks ?? null,
+    ),
+    metric(
+      'disk_incidents',
+      'Incidents of bad sectors or wrong data that are not acknowledged',
+      ({ incidents }) => incidents.filter(isDiskError).length,
     ),
     metric('log_alive', '1 if the dirty log works', hasWorkingLog),
     metric(

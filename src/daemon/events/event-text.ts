@@ -12,7 +12,7 @@ import { findLegIndex, type MirrorChange } from '../../engine/changes/change-rul
 import type { MirrorEvent } from '../../engine/effect.ts';
 import { formatErrno } from '../../io/syscalls/io-error.ts';
 import { DISK_HAS_FAILED } from '../../legs/remote/ask-server.ts';
-import { type CheckTally, hasComparedAll, hasPassed } from '../../schema/check-report.ts';
+import { type CheckTally, hasComparedAll, isFaultless } from '../../schema/check-report.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { EngineEvent, EventFields, EventName } from '../../schema/event.ts';
 import { typedName } from '../../schema/leg-names.ts';
@@ -243,11 +243,14 @@ function formatCheckEvent(
   { event, next, tally }: Extract<MirrorEvent, { tally: unknown }>,
   legCount: number,
 ): Notice {
-  const { partial, outdated, ...counts } = tally;
-  const fields = { next, ...counts, ...(partial && { partial }), ...(outdated && { outdated }) };
+  const { partial, outdated, rewritten, misread, ...counts } = tally;
+  const rare = Object.entries({ partial, outdated, rewritten, misread }).flatMap(([key, count]) =>
+    count ? [[key, count] as const] : [],
+  );
+  const fields = { next, ...counts, ...Object.fromEntries(rare) };
   if (event === 'checkFinished') {
     const withoutFindings = hasComparedAll(tally, legCount) ? 'good' : 'warning';
-    const kind = hasPassed(tally) ? withoutFindings : 'bad';
+    const kind = isFaultless(tally) ? withoutFindings : 'bad';
     return notice('check-finished', kind, `check finished: ${formatTally(tally)}`, fields);
   }
   const [name, text] = CHECK_EVENTS[event];
@@ -262,6 +265,8 @@ function formatTally(tally: CheckTally): string {
     different === 0 ? 'no mismatch' : `${different} mismatched`,
     ...(outdated ? [`${outdated} in which no leg matched the checksums`] : []),
     ...(unreadable > 0 ? [`${unreadable} unreadable`] : []),
+    ...(tally.rewritten ? [`${tally.rewritten} with bad sectors that are rewritten`] : []),
+    ...(tally.misread ? [`${tally.misread} with a read that was wrong only once`] : []),
     ...(skipped > 0 ? [`${skipped} skipped`] : []),
     ...(repaired > 0 ? [`${repaired} repaired or queued for recovery`] : []),
   ].join(', ');

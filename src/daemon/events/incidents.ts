@@ -3,7 +3,7 @@
  * counts of damaged blocks become incidents (schema/trouble-record.ts).
  */
 
-import { formatCount } from '../../core/sizes.ts';
+import { formatCount, formatRegions } from '../../core/sizes.ts';
 import { type CheckReport, outdatedIn, unrepairedIn } from '../../schema/check-report.ts';
 import type { EngineEvent, EventName } from '../../schema/event.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
@@ -15,7 +15,7 @@ import {
 } from '../../schema/trouble-record.ts';
 import type { TroubleFile } from '../../state-dir/health-file.ts';
 import { checksumErrorsIn } from '../../status/build-status.ts';
-import { countBlocks } from '../../status/damage-problem.ts';
+import { CHECK_SHARED_PARTS, countBlocks } from '../../status/damage-problem.ts';
 import { type Renames, withRenamedKeys } from '../renamed-legs.ts';
 
 const KIND_OF_EVENT: Partial<Record<EventName, Incident['kind']>> = {
@@ -50,7 +50,8 @@ export class Incidents {
   }
 
   noteEvent({ event, at, text, fields }: EngineEvent): void {
-    const { path, spare = path, regions, risk, subject, blocks, offset } = fields;
+    const { path, spare = path, regions, risk, subject, blocks, offset, misread } = fields;
+    if (event === 'check-finished' && misread) this.#addMisread(Number(misread), at);
     if (event === 'checksum-outdated') this.#addOutdated(Number(blocks), Number(offset), at);
     const place = risk === undefined ? spare : `${risk} ${subject}`.trim();
     const isUnconfirmed = event === 'primary-moved' && regions !== undefined;
@@ -130,6 +131,12 @@ export class Incidents {
   #addOutdated(count: number, offset: number, at: string): void {
     const text = `data has failed its checksum on all legs, for example at byte ${offset}; it is served as it is, and may be damaged`;
     this.#add({ kind: 'checksums', path: null, count, at, text });
+  }
+
+  /** It is not known which leg has returned the wrong data. */
+  #addMisread(regions: number, at: string): void {
+    const text = `in a check, a read was wrong only once in ${formatRegions(regions)}; ${CHECK_SHARED_PARTS}`;
+    this.#add({ kind: 'sectors', path: null, count: 1, at, text });
   }
 
   #add(next: Incident): void {

@@ -250,6 +250,7 @@ export class CheckPath {
     region: RegionIndex,
     unreadable: LegMask,
     difference: RegionDifference | null,
+    wasMisread = false,
   ): void {
     const compared = this.#comparing.get(region);
     invariant(compared !== undefined, `region ${region} is not being compared`);
@@ -280,9 +281,18 @@ export class CheckPath {
     if (unreadable === NO_LEGS && !this.#isVerified(region)) {
       this.#state.badBytes.forgetUnreadable(range);
     }
+    if (unreadable === NO_LEGS) this.#countPastErrors(region, compared, wasMisread);
     const isRepaired = this.#evaluate(region, compared, unreadable, difference);
     if (isRepaired) this.#markForRepair(region);
     else this.#unlock(region);
+  }
+
+  /** Counts what went wrong before all `legs` could be read in the region. */
+  #countPastErrors(region: RegionIndex, legs: LegMask, wasMisread: boolean): void {
+    const failed = intersection(this.#verified.get(region)?.unreadable ?? NO_LEGS, legs);
+    const wasRewritten = intersection(this.#rewritten.get(region) ?? NO_LEGS, legs) !== NO_LEGS;
+    if (wasRewritten) this.#count('rewritten');
+    if (wasMisread || (failed !== NO_LEGS && !wasRewritten)) this.#count('misread');
   }
 
   #recordProgress(region: RegionIndex): void {
@@ -459,14 +469,18 @@ export class CheckPath {
     }
     this.#isLockingDue = true;
     this.#recordProgress(region);
-    if (!isGood) this.#countOnlyLeg(region, result);
-    else this.#countCompared(usable);
+    if (isGood) this.#countGood(region, usable, hasHealed);
+    else this.#countOnlyLeg(region, result);
     if (isGood && usable === syncMap.inSyncLegs(region)) trust.mismatches.remove(region);
-    if (isGood && hasHealed) {
-      this.#count('different');
-      this.#count('repaired');
-    }
     this.#unlock(region);
+  }
+
+  #countGood(region: RegionIndex, legs: LegMask, hasHealed: boolean): void {
+    this.#countCompared(legs);
+    this.#countPastErrors(region, legs, false);
+    if (!hasHealed) return;
+    this.#count('different');
+    this.#count('repaired');
   }
 
   /** The region cannot be compared, and its only usable leg is not right. */

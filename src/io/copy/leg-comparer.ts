@@ -55,6 +55,8 @@ export interface CompareOutcome {
     readonly length: number;
     readonly hashes: readonly { readonly leg: LegIndex; readonly sha256: string }[];
   } | null;
+  /** The legs differed, and were equal when they were read again. */
+  readonly wasMisread?: true;
 }
 
 export interface ComparedLeg {
@@ -108,6 +110,8 @@ function* compareRange(access: CopyAccess, job: CompareJob): Steps<CompareOutcom
   for (const { buffer, error } of legs) release(buffer, [error]);
   const unreadable = failuresOf(legs);
   const isEqual = new Set(hashes.map(({ sha256 }) => sha256)).size < 2;
+  if (found !== null && isEqual && unreadable.length === 0)
+    return { unreadable, difference: null, wasMisread: true };
   if (found === null || isEqual) return { unreadable, difference: null };
   return { unreadable, difference: { ...found, hashes } };
 }

@@ -34,7 +34,8 @@ export type CheckProgress = (
 export interface FinishedCheck {
   readonly report: CheckReport;
   /** Among them those that are no good copy. */
-  readonly legs: readonly Pick<LegStatus, 'path' | 'letter' | 'cause'>[];
+  readonly legs: readonly (Pick<LegStatus, 'path' | 'letter' | 'cause'> &
+    Partial<Pick<LegStatus, 'readErrors'>>)[];
   /** Why the checksums of an inactive mirror were not used; continues "because …". */
   readonly withoutSums?: string | undefined;
 }

@@ -3,7 +3,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Inbox, shellCommand } from '../support/hooks.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
-import { bootNewMachine, fs, poll, scratchDirectory } from '../support/stage.ts';
+import { bootNewMachine, fileAt, fs, poll, scratchDirectory } from '../support/stage.ts';
 import { BLOCK, damage, summedMirror } from '../support/summed-mirror.ts';
 
 const kindsOf = async (mirror: ModelMirror): Promise<string[]> =>
@@ -54,6 +54,50 @@ test('the status names a changed leg also if another one is missing', async () =
   fs.writeFileSync(second, 'x', { flag: 'r+' });
   const { attention } = await mirror.status();
   for (const leg of mirror.legs) expect(attention?.status).toContain(leg);
+});
+
+test.each([[[]], [['--checksums']]])(
+  'a check names the bad sectors that it has rewritten, and so do the monitors: %j',
+  async (flags) => {
+    const { mirror, legs } = await summedMirror(2, flags);
+    fileAt(legs[1]).unreadable.add(16);
+    expect(await mirror.run('check', 'm')).toMatchObject({
+      exitCode: 1,
+      stdout: expect.stringContaining('bad sectors were rewritten in 1 region'),
+      stderr: expect.stringContaining('1.img had bad sectors'),
+    });
+    await mirror.do('wait', 'm', '--until', 'healthy');
+    await mirror.do('check', 'm');
+    expect((await mirror.run('status', '--check')).exitCode).toBe(1);
+    await mirror.do('acknowledge', 'm');
+    await mirror.do('status', '--check');
+  },
+);
+
+test('a read that is wrong only once fails the check, and is an alert', async () => {
+  const { mirror, legs } = await summedMirror(2, []);
+  const inbox = await Inbox.of(mirror);
+  const file = fileAt(legs[1]);
+  const read = file.read.bind(file);
+  file.read = (into, ...rest) => {
+    const count = read(into, ...rest);
+    into[0] ^= 1;
+    file.read = read;
+    return count;
+  };
+  expect(await mirror.run('check', 'm')).toMatchObject({
+    exitCode: 1,
+    stdout: expect.stringContaining('a read was wrong only once in 1 region'),
+  });
+  expect(await inbox.until(1)).toMatch(/^ok .*wrong only once.*memory, cables/);
+});
+
+test('damage on all legs blames no disk', async () => {
+  const { mirror, legs } = await summedMirror(2);
+  for (const [index, leg] of legs.entries()) damage(leg, index * BLOCK);
+  await mirror.run('check', 'm');
+  expect((await mirror.status()).attention.action).toMatch(/^check the memory, cables/);
+  expect((await mirror.run('status', '--check')).exitCode).toBe(1);
 });
 
 test('healed damage is an alert, and its count lasts through a crash until it is acknowledged', async () => {
