@@ -4,9 +4,11 @@
  */
 
 import { existsSync } from 'node:fs';
+import { type Advice, command, step } from '../core/advice.ts';
 import { EXIT } from '../core/errors.ts';
 import type { BackupReport, BackupStatus } from '../schema/backup-record.ts';
 import { formatBackupFailure } from '../schema/backup-record.ts';
+import { describeAdvice } from '../schema/status/advice-step.ts';
 import { hasFrozenMarks, markPrefix, THAW_FUNCTIONS } from '../state-dir/frozen-marks.ts';
 import type { BackupFile } from '../state-dir/health-file.ts';
 import { withOwnSockets } from '../state-dir/paths.ts';
@@ -16,7 +18,7 @@ import type { ActiveStore } from './active-store.ts';
 import type { ControlRequest } from './control/protocol/messages.ts';
 import { type Notice, notice } from './events/event-text.ts';
 import { HookProcess, shellWord } from './events/hook-process.ts';
-import { nodeArguments } from './process/background-process.ts';
+import { findMovedProgram, nodeArguments } from './process/background-process.ts';
 
 /** Nearly the limit of a timer. A job that hangs is reported much earlier, as overdue. */
 const RUN_MS_MAX = 24 * 24 * 3_600_000;
@@ -140,10 +142,14 @@ export class BackupJobs {
     const { paths } = this.#activeStore.request;
     if (this.#isThawing || !hasFrozenMarks(paths)) return;
     const [turns, marks] = [paths.stateDir, markPrefix(paths)].map(shellWord);
-    const command = `${THAW_FUNCTIONS}\nexec 9<${turns}; flock -n 9 && thaw_left ${marks}`;
+    const script = `${THAW_FUNCTIONS}\nexec 9<${turns}; flock -n 9 && thaw_left ${marks}`;
     this.#isThawing = true;
-    await new HookProcess({ command, env: process.env, runMsMax: THAW_MS_MAX, keepsOutput: false })
-      .ended;
+    await new HookProcess({
+      command: script,
+      env: process.env,
+      runMsMax: THAW_MS_MAX,
+      keepsOutput: false,
+    }).ended;
     this.#isThawing = false;
   }
 
@@ -178,7 +184,22 @@ export class BackupJobs {
       return;
     }
     const message = job.hook.output.trim().split('\n')[0] || ending;
-    this.#report(recordBackup(this.file, failed(task, directory, message), Date.now()));
+    const report = this.#explainMove(job) ?? failed(task, directory, message);
+    this.#report(recordBackup(this.file, report, Date.now()));
+  }
+
+  /** Null: the programs of a job are still there. */
+  #explainMove({ task, directory }: ScheduledJob): BackupReport | null {
+    const moved = findMovedProgram();
+    if (moved === undefined) return null;
+    const { name } = this.#activeStore.request;
+    const restart = step(
+      'restart the mirror: ',
+      command`mirrorctl deactivate ${name}`,
+      command`mirrorctl activate ${name} --detach`,
+    );
+    const message = `${moved} is gone, as after an upgrade, so no job can be started until the mirror is restarted`;
+    return failed(task, directory, message, [restart]);
   }
 
   #start(task: ScheduledJob['task'], directory: string): HookProcess {
@@ -201,6 +222,11 @@ export class BackupJobs {
   }
 }
 
-function failed(task: BackupReport['task'], directory: string, message: string): BackupReport {
-  return { directory, task, made: null, failure: { message, advice: [] } };
+function failed(
+  task: BackupReport['task'],
+  directory: string,
+  message: string,
+  advice: Advice = [],
+): BackupReport {
+  return { directory, task, made: null, failure: { message, advice: describeAdvice(advice) } };
 }

@@ -21,8 +21,9 @@ import type { EngineEvent } from '../schema/event.ts';
 import type { SettingsReport } from '../schema/settings/setting-report.ts';
 import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
 import { findValidDefinition, listMirrors, readDefinition } from '../state-dir/definition-file.ts';
-import { findDaemon, lockMirror, type MirrorLock } from '../state-dir/mirror-lock.ts';
+import { findDaemon, isSubstitute, lockMirror, type MirrorLock } from '../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../state-dir/paths.ts';
+import { readOnlyStateError } from '../state-dir/read-only-state.ts';
 import { settleSettings } from '../state-dir/settings-file.ts';
 import type { MirrorStore, PreparedActivation, SharedFacts } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
@@ -151,7 +152,8 @@ export class Mirror implements MirrorAccess {
     if (inherited === undefined) await refuseWaiting(this);
     const lock = inherited ?? lockMirror(this.paths, this.name, 'activate');
     try {
-      if (!request.dryRun)
+      if (isSubstitute(this.paths, this.name, lock)) await this.#refuseWrites(request, store);
+      else if (!request.dryRun)
         await settleSettings(this.paths, this.name, () => store.readDefinition());
       const prepared = await store.prepareActivation(request, lock);
       const backup = request.source && prepared.loss && describeLastBackup(this);
@@ -160,6 +162,11 @@ export class Mirror implements MirrorAccess {
       lock.release();
       throw await withBackupAdvice(this, error);
     }
+  }
+
+  async #refuseWrites({ readOnly }: ActivationRequest, store: MirrorStore): Promise<void> {
+    const definition = await store.readDefinition();
+    if (!(readOnly ?? definition.readOnly)) throw readOnlyStateError(this.paths, this.name);
   }
 
   /** Starts a daemon in the background. `flags`: those of `mirrorctl activate`. */

@@ -104,7 +104,8 @@ const CHANGES_HEALTH: readonly Incident['kind'][] = ['leg', 'sectors', 'vote', '
 /** A daemon that crashes each second must not send as many mails: the count must double, or a day pass. */
 export function needsAlert(one: StoredIncident, nowMs: number): boolean {
   const isMisread = one.kind === 'sectors' && one.path === null;
-  if ((CHANGES_HEALTH.includes(one.kind) && !isMisread) || one.count === one.alertedCount) return false;
+  if ((CHANGES_HEALTH.includes(one.kind) && !isMisread) || one.count === one.alertedCount)
+    return false;
   const hasMoved = one.kind === 'takeover' || one.kind === 'step-down';
   if (hasMoved && one.count <= TAKEOVERS.withoutPause) return true;
   const pauseMs = hasMoved ? TAKEOVERS.pauseMs : REMIND_EVERY_MS;

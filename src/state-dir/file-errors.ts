@@ -40,6 +40,10 @@ export function writing<Value>(file: string, verb: string, write: () => Value): 
   }
 }
 
+export function isOfReadOnlyDisk({ facts: { errno } }: MirrorError): boolean {
+  return errno === 'EROFS';
+}
+
 /** For example `no space left on device (ENOSPC)`. */
 export function reasonOf(cause: unknown): string {
   // The kernel's text for a link that is not followed, "too many symbolic links", is misleading.

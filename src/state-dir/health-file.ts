@@ -1,7 +1,8 @@
 /**
  * Reads and writes STATE_DIR/NAME.health, NAME.trouble and NAME.backups. An alert must not depend on
  * them: a file that is missing or damaged causes an alert or a backup too many, and what cannot be
- * written is kept in memory.
+ * written is kept in memory. Commands such as `status --alert` have no memory, so the first two are then
+ * also kept in the runtime directory, until the state directory takes them again.
  */
 
 import { existsSync } from 'node:fs';
@@ -26,7 +27,13 @@ import { bootId } from './attachment-file.ts';
 import { findValidDefinition, readDefinition } from './definition-file.ts';
 import { isFrozen } from './frozen-directory.ts';
 import { isOfLaterVersion, type JsonRecord, record } from './json-file.ts';
-import { filePath, type StatePaths } from './paths.ts';
+import {
+  type FileKind,
+  filePath,
+  inRuntimeDirectory,
+  makeRuntimeDirectory,
+  type StatePaths,
+} from './paths.ts';
 import { findRollback } from './rollback-file.ts';
 import { readStoredSettings } from './settings-file.ts';
 import { removeQuietly } from './write-file.ts';
@@ -50,6 +57,10 @@ class FileOrMemory<Value extends { readonly uuid: string | null }> {
   #isOfLaterVersion = false;
   #known: Value;
   #isUnwritten = false;
+  /** The file that may have a substitute in the runtime directory. */
+  protected readonly substituted: FileKind | null = null;
+  /** What this process has last written there. */
+  #inSubstitute: Value | null = null;
 
   constructor(
     stored: JsonRecord<Value>,
@@ -66,7 +77,8 @@ class FileOrMemory<Value extends { readonly uuid: string | null }> {
   /** Anew each time, because `status --alert` writes the file while a daemon does not answer. */
   read(): Value {
     if (this.#isUnwritten) return this.#known;
-    const found = attempt(() => this.#stored.read(this.paths, this.name));
+    const paths = this.#findSubstitute() === null ? this.paths : inRuntimeDirectory(this.paths);
+    const found = attempt(() => this.#stored.read(paths, this.name));
     if (!found.ok && isOfLaterVersion(found.error)) this.#isOfLaterVersion = true;
     const value = found.ok ? found.value : null;
     const isOfOther = this.#uuid !== null && (value?.uuid ?? this.#uuid) !== this.#uuid;
@@ -82,8 +94,21 @@ class FileOrMemory<Value extends { readonly uuid: string | null }> {
   }
 
   update(change: Partial<Value>): void {
-    if (!this.isReadOnly) attempt(() => this.store(change));
-    else this.#change(change);
+    if (this.isReadOnly) this.#change(change);
+    else if (!attempt(() => this.store(change)).ok) attempt(() => this.#writeSubstitute());
+  }
+
+  #writeSubstitute(): void {
+    if (this.substituted === null || this.#inSubstitute === this.#known) return;
+    makeRuntimeDirectory(this.paths);
+    this.#stored.write(inRuntimeDirectory(this.paths), this.name, this.#known);
+    this.#inSubstitute = this.#known;
+  }
+
+  #findSubstitute(): string | null {
+    if (this.substituted === null) return null;
+    const file = filePath(inRuntimeDirectory(this.paths), this.name, this.substituted);
+    return existsSync(file) ? file : null;
   }
 
   /** For the request of a person: also for a read-only mirror, and throws STATE_WRITE_FAILED. */
@@ -94,6 +119,8 @@ class FileOrMemory<Value extends { readonly uuid: string | null }> {
     if (!existsSync(filePath(this.paths, this.name, 'definition'))) return;
     this.#stored.write(this.paths, this.name, this.#known);
     this.#isUnwritten = false;
+    const substitute = this.#findSubstitute();
+    if (substitute !== null) removeQuietly(substitute);
   }
 
   /** Writes what could not be written before, or was deleted or damaged since. */
@@ -118,6 +145,8 @@ export function findUnknownFiles<Kind extends string>(
 }
 
 export class HealthFile extends FileOrMemory<HealthRecord> {
+  protected override readonly substituted = 'health';
+
   constructor(paths: StatePaths, name: string, isReadOnly = false) {
     super(HEALTH, NO_HEALTH_RECORD, paths, name, isReadOnly);
   }
@@ -185,6 +214,8 @@ export class BackupFile extends FileOrMemory<BackupRecord> {
 }
 
 export class TroubleFile extends FileOrMemory<TroubleRecord> {
+  protected override readonly substituted = 'trouble';
+
   constructor(paths: StatePaths, name: string, isReadOnly = false) {
     super(TROUBLE, NO_TROUBLE, paths, name, isReadOnly);
   }

@@ -10,6 +10,10 @@
  * The kernel releases the lock when the last process that has the file open exits, so a remaining
  * file after a crash does no harm. A child process that inherits the descriptor has the lock, too:
  * `activate --detach` locks the mirror and passes the lock to the daemon.
+ *
+ * If the state directory is on a file system that has turned read-only, an activation locks
+ * RUNTIME_DIR/NAME.lock instead, so that the data can be read. Whoever has one of the two locks then
+ * tests the other.
  */
 
 import {
@@ -23,15 +27,22 @@ import {
 } from 'node:fs';
 import os from 'node:os';
 import { command, step } from '../core/advice.ts';
-import { MirrorError, tryOrNull } from '../core/errors.ts';
+import { attempt, MirrorError, tryOrNull } from '../core/errors.ts';
 import { invariant } from '../core/invariant.ts';
 import { readSysfs, statOf } from '../io/identity/device-identity.ts';
 import { namesIn } from '../io/open/device-holders.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from '../io/open/file-locks.ts';
 import { errnoName } from '../io/syscalls/io-error.ts';
-import { writing } from './file-errors.ts';
+import { isOfReadOnlyDisk, writing } from './file-errors.ts';
 import { readText } from './json-file.ts';
-import { checkMirrorName, filePath, makeStateDirectory, type StatePaths } from './paths.ts';
+import {
+  checkMirrorName,
+  filePath,
+  inRuntimeDirectory,
+  makeRuntimeDirectory,
+  makeStateDirectory,
+  type StatePaths,
+} from './paths.ts';
 import { removeQuietly } from './write-file.ts';
 
 const { O_RDWR, O_CREAT, O_NOFOLLOW, O_RDONLY } = constants;
@@ -47,6 +58,7 @@ export type LockPurpose = 'activate' | 'change' | 'serve' | 'attach' | 'set';
 export interface MirrorLock {
   /** For a child process, which calls `inheritLock`. */
   readonly fd: number;
+  readonly file: string;
   /** False if the file was deleted or replaced, so that another process can lock its name. */
   isInPlace(): boolean;
   /** Locks the file that has the name now, or a new one. False if another process was faster. */
@@ -65,11 +77,30 @@ interface Holder {
 export function lockMirror(paths: StatePaths, name: string, purpose: LockPurpose): MirrorLock {
   checkMirrorName(name);
   makeStateDirectory(paths);
-  const file = lockPath(paths, name, purpose);
+  const [usual, substitute] = lockPaths(paths, name, purpose);
+  const first = attempt(() => lockOnly(name, usual, substitute, purpose));
+  if (first.ok) return first.value;
+  if (purpose !== 'activate' || !isOfReadOnlyDisk(first.error)) throw first.error;
+  const second = attempt(() => {
+    makeRuntimeDirectory(paths);
+    return lockOnly(name, substitute, usual, purpose);
+  });
+  if (second.ok) return second.value;
+  throw second.error.code === 'MIRROR_ACTIVE' ? second.error : first.error;
+}
+
+/** Locks `file`, unless that or `other` is locked already. */
+function lockOnly(name: string, file: string, other: string, purpose: LockPurpose): MirrorLock {
   const lock = tryLock(file, purpose);
   if (lock === null) throw lockedElsewhere(name, readHolder(file), purpose);
-  return lock;
+  if (other === file || findHolder(other) === null) return lock;
+  lock.release();
+  throw lockedElsewhere(name, readHolder(other), purpose);
 }
+
+/** True if the lock stands in for the one that the state directory has refused. */
+export const isSubstitute = (paths: StatePaths, name: string, { file }: MirrorLock): boolean =>
+  file !== lockPath(paths, name, 'activate');
 
 /** Null if another process has locked the file. Throws STATE_WRITE_FAILED or NOT_PERMITTED. */
 export function tryLock(file: string, purpose: LockPurpose): MirrorLock | null {
@@ -78,7 +109,7 @@ export function tryLock(file: string, purpose: LockPurpose): MirrorLock | null {
 }
 
 function openLocked(file: string): number | null {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+  for (let count = 0; count < ATTEMPTS_MAX; count += 1) {
     const fd = openLock(file);
     const outcome = lockFile(fd, 'write');
     if (outcome === 0 && isFileOfName(fd, file)) return fd;
@@ -96,14 +127,13 @@ export function inheritLock(
   fd: number,
   purpose: LockPurpose,
 ): MirrorLock | null {
-  const file = lockPath(paths, name, purpose);
   try {
-    if (!isFileOfName(fd, file)) return null;
+    const file = lockPaths(paths, name, purpose).find((one) => isFileOfName(fd, one));
+    return file === undefined ? null : createLock(fd, file, purpose);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EBADF') return null;
     throw error;
   }
-  return createLock(fd, file, purpose);
 }
 
 /** An attempt is repeated when the lock was released between `open` and `lock`. */
@@ -118,7 +148,8 @@ export function findDaemon(
   name: string,
   purpose: Exclude<LockPurpose, 'change'> = 'activate',
 ): null | { pid: number | null } {
-  const holder = findHolder(lockPath(paths, name, purpose));
+  const [usual, substitute] = lockPaths(paths, name, purpose);
+  const holder = findHolder(usual) ?? findHolder(substitute);
   return holder === null || holder.purpose === 'change' ? null : { pid: holder.pid };
 }
 
@@ -140,6 +171,14 @@ function findHolder(file: string): null | { pid: number | null; purpose: LockPur
   return readHolder(file) ?? { pid: null, purpose: null };
 }
 
+function lockPaths(
+  paths: StatePaths,
+  name: string,
+  purpose: LockPurpose,
+): readonly [usual: string, substitute: string] {
+  return [lockPath(paths, name, purpose), lockPath(inRuntimeDirectory(paths), name, purpose)];
+}
+
 function lockPath(paths: StatePaths, name: string, purpose: LockPurpose): string {
   if (purpose === 'set') return filePath(paths, name, 'settingsLock');
   return purpose === 'attach'
@@ -158,6 +197,7 @@ function createLock(first: number, file: string, purpose: LockPurpose): MirrorLo
   };
   return {
     fd,
+    file,
     isInPlace: () => open && isFileOfName(fd, file),
     renew: () => {
       const next = open ? openLocked(file) : null;

@@ -52,6 +52,11 @@ export function withOwnSockets({ stateDir }: Pick<StatePaths, 'stateDir'>): Stat
   return { stateDir, runtimeDir: path.join(stateDir, 'run') };
 }
 
+/** For the few files that are needed even while the state directory cannot be written. */
+export function inRuntimeDirectory({ runtimeDir }: StatePaths): StatePaths {
+  return { stateDir: runtimeDir, runtimeDir };
+}
+
 /** In the default state directory of a home: a link to the one in XDG_STATE_HOME. */
 export function signpostPath(HOME: string | undefined): string | null {
   return absolute(HOME) === null ? null : path.join(homeState({ HOME }), 'mirrorctl', 'elsewhere');

@@ -97,6 +97,8 @@ export function backupProblems(
 function adviseOn(name: string, { task, directory, advice }: BackupFailure): readonly Step[] {
   const verify = step('to see what to do: ', command`mirrorctl backup verify ${directory}`);
   const again = command`mirrorctl backup create ${name} ${directory}`;
+  // The daemon cannot start any job.
+  if (advice.some(({ command: words }) => words?.[0] === 'deactivate')) return advice;
   if (task === 'verify') return [verify];
   if (task === 'prune') {
     return [

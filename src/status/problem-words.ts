@@ -41,6 +41,7 @@ import {
 } from './problem-texts.ts';
 import { clockAttention, overdueCheckAttention } from './schedule-problem.ts';
 import { isUnusable, spareAttention } from './spare-problem.ts';
+import { unwritableStateAttention } from './state-problem.ts';
 import type { ProblemText } from './verdict/verdict-words.ts';
 
 interface ProblemWords {
@@ -103,12 +104,11 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
     describe: () => null,
   },
   'state-file-unwritable': {
-    meaning: 'The state file cannot be written, so a write that a leg misses fails.',
+    meaning:
+      'The state file cannot be written, so a write that a leg misses fails. If the log cannot be written either, all writes fail.',
     headline: 'The state file cannot be written',
     step: 'make the state directory writable, or free space there',
-    describe: ofDaemon(({ stateError }) =>
-      attentionTo(stateError, '; writes that a leg misses fail'),
-    ),
+    describe: ofDaemon(unwritableStateAttention),
   },
   'state-file-unreadable': {
     headline: 'The state file cannot be read',

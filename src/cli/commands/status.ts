@@ -13,6 +13,7 @@ import {
   STATUS_SCHEMA,
   type StatusDocument,
 } from '../../schema/status/mirror-status.ts';
+import { isDiskError } from '../../schema/trouble-record.ts';
 import { listMirrors, readDefinition } from '../../state-dir/definition-file.ts';
 import { type StatePaths, SYSTEM_PATHS } from '../../state-dir/paths.ts';
 import { mirrorsOnDisks } from '../args/find-leg.ts';

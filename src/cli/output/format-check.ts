@@ -21,7 +21,12 @@ import { countMismatches, unrepairedIn } from '../../schema/check-report.ts';
 import { formatOneLeg } from '../../schema/definition.ts';
 import { shortLegNames, typedName } from '../../schema/leg-names.ts';
 import type { DamageGroup } from '../../status/damage-problem.ts';
-import { actionForDamage, CHECK_SHARED_PARTS, formatDamage, groupDamage } from '../../status/damage-problem.ts';
+import {
+  actionForDamage,
+  CHECK_SHARED_PARTS,
+  formatDamage,
+  groupDamage,
+} from '../../status/damage-problem.ts';
 import { localTimeOf } from '../../status/format-activity.ts';
 import { formatShare, speedParts } from './progress.ts';
 import { tableLines } from './text-layout.ts';

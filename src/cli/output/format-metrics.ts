@@ -56,6 +56,7 @@ export function listMetrics(listed: readonly Listed[]): Metric[] {
   return [
     healthy,
     ...mirrorMetrics(mirrors),
+    incidentMetric(mirrors),
     ...backupMetrics(mirrors),
     ...legMetrics(mirrors),
     spareMetric(mirrors),
@@ -129,11 +130,6 @@ function mirrorMetrics(mirrors: readonly ObservedStatus[]): Metric[] {
       'Damaged blocks that were rewritten',
       ({ checksums }) => checksums?.healedBlocks ?? null,
     ),
-    metric(
-      'disk_incidents',
-      'Incidents of bad sectors or wrong data that are not acknowledged',
-      ({ incidents }) => incidents.filter(isDiskError).length,
-    ),
     metric('log_alive', '1 if the dirty log works', hasWorkingLog),
     metric(
       'last_check_age_seconds',
@@ -155,6 +151,14 @@ function mirrorMetrics(mirrors: readonly ObservedStatus[]): Metric[] {
     metric('writes_total', 'Writes by clients', ({ io }) => io.writes),
     metric('flushes_total', 'Flushes by clients', ({ io }) => io.flushes),
   ];
+}
+
+function incidentMetric(mirrors: readonly MirrorStatus[]): Metric {
+  return metricsOf(mirrors)(
+    'disk_incidents',
+    'Incidents of bad sectors or wrong data that are not acknowledged',
+    ({ incidents }) => incidents.filter(isDiskError).length,
+  );
 }
 
 function backupMetrics(mirrors: readonly MirrorStatus[]): Metric[] {

@@ -52,13 +52,18 @@ export function describeSchedule(facts: ScheduleFacts, nowMs: number): CheckSche
     everySeconds: everyMs === null ? null : everyMs / 1000,
     dueAt: dueMs === null ? null : new Date(dueMs).toISOString(),
     hours: formatHours(hours),
-    overdue: isOverdue(facts, dueMs, nowMs) || undefined,
+    overdue: findOverdue(facts, dueMs, nowMs),
   };
 }
 
-function isOverdue({ report, hours }: ScheduleFacts, dueMs: number | null, nowMs: number): boolean {
+function findOverdue(
+  { report, hours }: ScheduleFacts,
+  dueMs: number | null,
+  nowMs: number,
+): true | undefined {
+  if (hours === null || dueMs === null) return undefined;
   const workedMs = report === null ? 0 : Date.parse(report.updatedAt);
-  return hours !== null && dueMs !== null && nowMs > Math.max(dueMs, workedMs) + OVERDUE_MS;
+  return nowMs > Math.max(dueMs, workedMs) + OVERDUE_MS || undefined;
 }
 
 function formatHours(hours: DailyHours | null): string | undefined {

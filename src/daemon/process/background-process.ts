@@ -24,8 +24,8 @@ import { quoted } from '../../core/printable.ts';
 import { startProgram } from '../../io/programs.ts';
 import { startProtected } from '../../io/syscalls/io-flusher.ts';
 import type { LockPurpose, MirrorLock } from '../../state-dir/mirror-lock.ts';
-import { inheritLock, lockMirror } from '../../state-dir/mirror-lock.ts';
-import { filePath, type StatePaths } from '../../state-dir/paths.ts';
+import { inheritLock, isSubstitute, lockMirror } from '../../state-dir/mirror-lock.ts';
+import { filePath, inRuntimeDirectory, type StatePaths } from '../../state-dir/paths.ts';
 import { openOutput } from '../../state-dir/write-file.ts';
 
 /** Descriptors of the child. */
@@ -124,8 +124,10 @@ function spawnDaemon(
   const lock = lockMirror(paths, name, purpose);
   let messages: number;
   try {
+    const isElsewhere = purpose === 'activate' && isSubstitute(paths, name, lock);
+    const file = filePath(isElsewhere ? inRuntimeDirectory(paths) : paths, name, 'messages');
     // The messages of an active mirror are kept when it is attached.
-    messages = openOutput(filePath(paths, name, 'messages'), purpose === 'activate');
+    messages = openOutput(file, purpose === 'activate');
   } catch (error) {
     lock.release();
     throw error;
@@ -153,8 +155,15 @@ export const NODE_FLAG = '--inspect-port=[ff00::]:0';
 
 /** Those that run a command of the built program, also where a test runs this module from its source. */
 export function nodeArguments(...words: readonly string[]): string[] {
-  const start = fileURLToPath(new URL('../../../dist/cli/start.js', import.meta.url));
-  return [NODE_FLAG, start, ...words];
+  return [NODE_FLAG, startFile(), ...words];
+}
+
+const startFile = (): string =>
+  fileURLToPath(new URL('../../../dist/cli/start.js', import.meta.url));
+
+/** The file of Node.js or mirrorctl that an upgrade has taken away since this process started, if any. */
+export function findMovedProgram(): string | undefined {
+  return [process.execPath, startFile()].find((file) => !existsSync(file));
 }
 
 function endedEarly(paths: StatePaths, name: string, reason: string): MirrorError {

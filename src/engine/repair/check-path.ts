@@ -277,11 +277,13 @@ export class CheckPath {
     const range = this.#state.rangeOf(region);
     // Bytes that no leg can read were recorded exactly by the salvage.
     this.#state.damage.addUnreadable(range, intersection(untried, usable));
-    if (unreadable === NO_LEGS) this.#state.damage.removeUnreadable(range, compared);
+    if (unreadable === NO_LEGS) {
+      this.#state.damage.removeUnreadable(range, compared);
+      this.#countPastErrors(region, compared, wasMisread);
+    }
     if (unreadable === NO_LEGS && !this.#isVerified(region)) {
       this.#state.badBytes.forgetUnreadable(range);
     }
-    if (unreadable === NO_LEGS) this.#countPastErrors(region, compared, wasMisread);
     const isRepaired = this.#evaluate(region, compared, unreadable, difference);
     if (isRepaired) this.#markForRepair(region);
     else this.#unlock(region);

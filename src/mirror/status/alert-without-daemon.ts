@@ -26,6 +26,7 @@ import { readDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile, HealthFile, TroubleFile } from '../../state-dir/health-file.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import { refuseForeignState } from '../../state-dir/paths.ts';
+import { isStateReadOnly, readOnlyStateError } from '../../state-dir/read-only-state.ts';
 import { findEnabledService } from '../../state-dir/service-unit.ts';
 import { readSettings } from '../../state-dir/settings-file.ts';
 import { unknownVerdict } from '../../status/verdict/verdict-words.ts';
@@ -193,8 +194,7 @@ export async function sendDueAlerts(
   const status = file.read().shouldBeActive ? await readStatus(mirror).catch(expected) : null;
   // Read again, because a deactivation may have been in progress.
   const { shouldBeActive, isOpen } = file.read();
-  const missing =
-    status && shouldBeActive ? explainMissingDaemon(mirror.name, status, isOpen) : null;
+  const missing = status && shouldBeActive ? explainMissingDaemon(mirror, status, isOpen) : null;
   const condition = missing ?? (await lookAsStandby(mirror, file));
   return (condition && (await sendIfDue(mirror, alerts, condition))) ?? (await alerts.retry());
 }
@@ -275,7 +275,7 @@ function explainWait(waiting: WaitingActivation | null, verdict?: Verdict): Cond
 
 /** Null: all is as it should be. */
 function explainMissingDaemon(
-  name: string,
+  { paths, name }: MirrorAccess,
   status: ObservedStatus | MirrorError,
   hasCrashed: boolean,
 ): Condition | null {
@@ -286,12 +286,14 @@ function explainMissingDaemon(
     return health === 'unknown' ? withoutDaemon(attention.status, status.advice, verdict) : null;
   }
   if (active && !hasCrashed) return null;
+  const obstacle = isStateReadOnly(paths, name) ? readOnlyStateError(paths, name) : null;
   const cause = [
     hasCrashed ? 'its daemon has ended without a deactivation' : 'it is not active',
     active ? 'another machine uses the mirror' : attention.status,
+    obstacle?.message ?? '',
   ];
   const action = [
-    step('', command`mirrorctl activate ${name} --detach`),
+    ...(obstacle?.advice ?? [step('', command`mirrorctl activate ${name} --detach`)]),
     step('to end these alerts: ', command`mirrorctl deactivate ${name}`),
   ];
   return withoutDaemon(cause.filter((text) => text !== '').join('; '), action, verdict);

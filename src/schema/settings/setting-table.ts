@@ -354,7 +354,7 @@ export const POLICIES = {
   'on-log-failure': policy('onLogFailure', choice('core|readonly|hold', LOG_FAILURE_POLICIES), {
     default: 'core',
     summary: 'what writes do if the log fails',
-    help: 'writes after a failure of the log: core (default) accepts them, and the next activation copies all regions; readonly fails writes to regions that are not marked yet; hold blocks these until `log reattach`',
+    help: 'writes after a failure of the log: core (default) accepts them if the state directory is writable, and the next activation copies all regions; readonly fails writes to regions that are not marked yet; hold blocks these until `log reattach`',
   }),
   'hold-on-failure': policy('holdOnFailure', onOrOff, {
     default: false,

@@ -30,7 +30,8 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
       'Bring back the leg that `status` names. If it is lost for good, deactivate the mirror; `mirrorctl activate m0 --source LEG --yes --detach` continues with the older data of another leg. If no leg is left, `mirrorctl backup rollback m0` [returns to the last backup](backups.md#if-all-disks-are-lost).',
   },
   'state-file-unwritable': {
-    remedy: 'Make the state directory writable, or free space there.',
+    remedy:
+      'Make the state directory writable, or free space there. See [a broken system disk](operating.md#a-broken-system-disk).',
   },
   'state-file-unreadable': {
     remedy:

@@ -39,6 +39,8 @@ export class Kernel {
   readonly #filesByHost = new Map<string, Files>();
   random = new SeededRandom(0);
   /** The machine crashes instead of making a further change to a file. */
+  /** Its files cannot be changed, also not if they are open. Its subdirectories are other mounts. */
+  readOnlyDirectory: string | null = null;
   changesLeft = Number.POSITIVE_INFINITY;
   /** The files at that moment. The current task goes on, but nothing of it remains. */
   #crashed: Files | null = null;
@@ -67,6 +69,7 @@ export class Kernel {
     this.#crashed = null;
     this.#lastInode = image?.lastInode ?? 0;
     this.#lastTimeNs = 0n;
+    this.readOnlyDirectory = null;
     if (image === null) this.#install();
   }
 
@@ -113,6 +116,13 @@ export class Kernel {
     const files = this.filesOf(host);
     for (const file of files.values()) file.loseCache(() => this.random.chance(0.5));
     files.get(BOOT_ID)?.write(Buffer.from(`${Math.ceil(scheduler.nowMs)}\n`), 0, false);
+  }
+
+  /** Throws EROFS if the name is directly in `readOnlyDirectory`. */
+  refuseReadOnly(name: string): void {
+    if (this.readOnlyDirectory === null) return;
+    if (path.dirname(this.resolve(name)) === this.readOnlyDirectory)
+      throw systemError('EROFS', name);
   }
 
   /** Called before each change that outlasts a process. */
@@ -208,12 +218,14 @@ export class Kernel {
     // The mount point of a disk that is away is not writable.
     if (existing !== undefined) throw systemError(existing.isAway ? 'ENOENT' : 'EEXIST', name);
     this.require(path.dirname(place));
+    this.refuseReadOnly(place);
     this.files.set(place, file);
     return file;
   }
 
   unlink(name: string): void {
     const file = this.require(name);
+    this.refuseReadOnly(name);
     this.willChange();
     file.nlink -= 1;
     this.files.delete(this.resolve(name));
@@ -221,6 +233,7 @@ export class Kernel {
 
   open(name: string, flags: number): number {
     let file = this.find(name);
+    if (file !== undefined && flags & WRITING) this.refuseReadOnly(name);
     if (file === undefined && flags & O_CREAT) file = this.create(name, 'file');
     else if (file === undefined) throw systemError('ENOENT', name);
     else if (flags & O_CREAT && flags & O_EXCL) throw systemError('EEXIST', name);
@@ -292,6 +305,7 @@ export class Kernel {
     reader?.(Buffer.from(from).toString());
     if (file.kind === 'device') return from.length;
     if (!(flags & WRITING)) throw systemError('EBADF');
+    if (this.readOnlyDirectory !== null) this.#refuseReadOnlyFile(file);
     this.willChange();
     const start = flags & constants.O_APPEND ? file.size : (position ?? open.position);
     if (isDurable) file.requireLife();
@@ -300,6 +314,10 @@ export class Kernel {
     this.touch(file);
     if (position === null) open.position = start + from.length;
     return from.length;
+  }
+
+  #refuseReadOnlyFile(file: File): void {
+    for (const [name, other] of this.files) if (other === file) this.refuseReadOnly(name);
   }
 
   truncate(file: File, size: number): void {

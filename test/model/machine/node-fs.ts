@@ -210,6 +210,7 @@ function callsThatRemoveNames(kernel: Kernel) {
       const file = kernel.require(from);
       const replaced = kernel.find(to);
       if (file.kind !== 'directory') refuseDirectory(kernel, to);
+      kernel.refuseReadOnly(from);
       kernel.willChange();
       if (replaced !== undefined) replaced.nlink -= 1;
       const [old, next] = [kernel.resolve(from), kernel.resolve(to)];

@@ -97,7 +97,7 @@ test('damage on all legs blames no disk', async () => {
   for (const [index, leg] of legs.entries()) damage(leg, index * BLOCK);
   await mirror.run('check', 'm');
   expect((await mirror.status()).attention.action).toMatch(/^check the memory, cables/);
-  expect((await mirror.run('status', '--check')).exitCode).toBe(1);
+  await poll(() => mirror.run('status', '--check')).toMatchObject({ exitCode: 1 });
 });
 
 test('healed damage is an alert, and its count lasts through a crash until it is acknowledged', async () => {

@@ -4,7 +4,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { BOOT_MS } from '../../machine/kernel.ts';
 import { Inbox } from '../support/hooks.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
-import { bootNewMachine, pass, poll, scratchDirectory, stage } from '../support/stage.ts';
+import { bootNewMachine, MIB, pass, poll, scratchDirectory, stage } from '../support/stage.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -74,3 +74,41 @@ test.each([['check m'], ['set m check-hours=any']])(
     await poll(problems).toEqual([]);
   },
 );
+
+function setStateReadOnly(isReadOnly: boolean): void {
+  stage.machine.kernel.readOnlyDirectory = isReadOnly ? mirror.stateDir : null;
+}
+
+test('with a read-only state directory, the status says that writes fail, and the data can be rescued', async () => {
+  const data = Buffer.alloc(4096, 7);
+  const client = await mirror.serve();
+  await client.write(0, data);
+  await client.flush();
+  setStateReadOnly(true);
+  await expect(client.write(3 * MIB, data)).rejects.toThrow('error 5');
+  expect((await mirror.status()).verdict.headline).toBe('Writes fail: state disk read-only');
+  await poll(() => inbox.lines.join('\n')).toMatch(/all writes fail.*--read-only --detach/);
+
+  await mirror.run('deactivate', 'm', '--yes');
+  expect((await mirror.run('activate', 'm', '--detach')).stderr).toContain('--read-only --detach');
+  const rescuer = await mirror.serve([], '--read-only');
+  expect(data.equals(await rescuer.read(0, data.length))).toBe(true);
+
+  // The lock of the rescue also holds when the usual one can be taken again.
+  setStateReadOnly(false);
+  expect((await mirror.run('activate', 'm', '--detach')).stderr).toContain('[MIRROR_ACTIVE]');
+});
+
+test('with a read-only state directory, the timer alerts once a day, until the deactivation', async () => {
+  await mirror.activate();
+  await mirror.kill();
+  setStateReadOnly(true);
+  for (const days of [0, 0, 0, 1, 1]) {
+    setClockError(days * DAY_MS);
+    await mirror.run('status', '--alert');
+  }
+  await mirror.run('deactivate', 'm');
+  setClockError(3 * DAY_MS);
+  await mirror.run('status', '--alert');
+  expect(inbox.lines).toEqual(Array(2).fill(expect.stringContaining('on a read-only file system')));
+});
