@@ -3,7 +3,6 @@
  */
 
 import { colourDepth } from '../../core/colour-depth.ts';
-import { isDiskError } from '../../schema/trouble-record.ts';
 import { attempt, EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { escapeControls } from '../../core/printable.ts';
 import { parseSeconds } from '../../core/sizes.ts';
