@@ -36,6 +36,9 @@ const REVIEWED: readonly string[] = [
   // An index, or a name that needs no quotes.
   'cli/prompts/confirm-change.ts: word',
   'store/grow-devices.ts: typedName(legs, leg) ?? leg',
+  // Words of a command, which are quoted when it is printed.
+  'cli/commands/resize.ts: size',
+  'cli/commands/resize.ts: flags.words()',
   // Options.
   'legs/leg-address.ts: offset',
 ];

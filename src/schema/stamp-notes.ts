@@ -122,6 +122,12 @@ export function compareHeads(
   return parts.includes('same') ? 'same' : 'unknown';
 }
 
-/** True if the disk has either lost only a part of one of its last writes, or was written by others. */
-export const isHeadInDoubt = (stamp: string | null, found: HeadSums | undefined): boolean =>
-  compareParts(stamp, found).includes('torn');
+/**
+ * True if the head cannot rule out a write of others: it was not known when the disk left, or the disk may
+ * have lost only a part of one of its last writes.
+ */
+export function isHeadInDoubt(stamp: string | null, found: HeadSums | undefined): boolean {
+  const parts = compareParts(stamp, found);
+  const hasHeads = parseStamp(stamp).head.pieces.length > 0 && Boolean(found?.pieces.length);
+  return parts.includes('torn') || (hasHeads && parts.length === 0);
+}

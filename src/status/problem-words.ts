@@ -216,7 +216,7 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
         status: message,
         action: advice,
         headline: isOfEtcd ? 'etcd cannot be used' : undefined,
-        step: `to see why: mirrorctl activate ${quoted(name)} --dry-run`,
+        step: `to see why: mirrorctl activate ${quoted(name)} -n`,
       };
     }),
   },

@@ -5,6 +5,7 @@ import {
   flushedHead,
   hasFlag,
   isHeadInDoubt,
+  UNKNOWN_HEAD,
   withFlag,
   withHead,
 } from '../../src/schema/stamp-notes.ts';
@@ -20,6 +21,8 @@ test('a page that had unflushed writes may have any of its versions, and another
   expect(judge(1, 3)).toEqual(['same', false]);
   expect(judge(2, 3)).toEqual(['same', false]);
   expect(judge(9, 3)).toEqual(['same', true]);
+  expect(isHeadInDoubt(withHead(null, UNKNOWN_HEAD), head(1))).toBe(true);
+  expect(isHeadInDoubt(null, head(1))).toBe(false);
   expect(judge(1, 9)).toEqual(['other', false]);
 });
 

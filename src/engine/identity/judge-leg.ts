@@ -162,8 +162,8 @@ function doubtWithoutStamp(
   if (doubt === IS_COPY) return doubt;
   if (head === 'other') return judgeChange(medium, found);
   // A disk without a serial number has another identity whenever it is plugged in.
-  const isRecognized =
-    head === 'same' && found.label !== null && mediumKind(found.identity) === 'nameless';
+  const hasHead = head === 'same' || isHeadInDoubt(known.stamp, found.head);
+  const isRecognized = hasHead && found.label !== null && mediumKind(found.identity) === 'nameless';
   if (doubt !== null && !isRecognized) return doubt;
   return wasUnwatched(known, found) ? WAS_UNWATCHED : null;
 }

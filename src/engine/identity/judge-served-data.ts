@@ -11,6 +11,7 @@ import {
   compareMedia,
   type FoundLeg,
   isLegOf,
+  isWeakIdentity,
   judgeLeg,
   type KnownLeg,
   type KnownMirror,
@@ -79,11 +80,14 @@ export function judgeServedReturn(
   found: FoundLeg,
 ): Exclude<Continuity, 'labelled'> | null {
   const { mirror, known } = recordFor(departed, found.label);
-  if (!isLegOf(mirror.uuid, known, found)) return null;
+  const hasItsNumber = compareMedia(known.identity, found.identity) === 'same';
+  if (!isLegOf(mirror.uuid, known, found)) {
+    // It has lost its label. Once it is served, its mirror can say so, and overwrite it.
+    return hasItsNumber && !isWeakIdentity(found.identity) ? 'unknown' : null;
+  }
   const verdict = judgeLeg(mirror, known, found);
   const continuity = continuityOf(serviceOf({ known, found, verdict }));
   if (continuity !== 'unknown') return continuity;
-  const hasItsNumber = compareMedia(known.identity, found.identity) === 'same';
   if (verdict.isDoubtful === true) return hasItsNumber || found.label !== null ? 'unknown' : null;
   return hasItsNumber && verdict.kind !== 'foreign' ? 'changed' : null;
 }

@@ -97,7 +97,7 @@ export class HeadCopy {
     const pages = this.#pages.map((page) => {
       const versions = possible(page, flushed);
       const isKnown = versions.some(({ number }) => number <= flushed);
-      return isKnown ? versions.map(({ sum }) => sum) : [];
+      return isKnown ? [...new Set(versions.map(({ sum }) => sum))] : [];
     });
     const pieces = sumsOfParts(this.#bytes, HEAD_PIECE_BYTES).map((sum, piece) => {
       const own = pages.slice(piece * PAGES_PER_PIECE, (piece + 1) * PAGES_PER_PIECE);

@@ -79,6 +79,8 @@ export class RemovableDisk {
   #isReadingHead = false;
   /** It is read again after the next flush that leaves the disk idle. */
   #hasLostHead = false;
+  /** The last durable write before an error. Until the head is read again, no flush settles a later one. */
+  #flushedBeforeError: number | null = null;
   #waiting: Request[] = [];
   /** They are repeated if the disk leaves, and get their errors if it stays. */
   #failed: (Request & { readonly error: IoError })[] = [];
@@ -110,6 +112,10 @@ export class RemovableDisk {
     return this.#writes.lacks;
   }
 
+  get #flushedInHead(): number {
+    return this.#flushedBeforeError ?? this.#writes.flushed;
+  }
+
   get #isHalfFull(): boolean {
     return this.#writes.bytes >= KEPT_BYTES_MAX / 2;
   }
@@ -123,7 +129,10 @@ export class RemovableDisk {
     const into = buffer.data(length);
     this.#isReadingHead = true;
     backend.submit({ kind: 'read', leg, offset: byteOffset(0), into }, (error) => {
-      if (error === null) this.#head = new HeadCopy(into, this.#writes.latest);
+      if (error === null) {
+        this.#head = new HeadCopy(into, this.#writes.latest);
+        this.#flushedBeforeError = null;
+      }
       buffer.release();
       this.#isReadingHead = false;
       this.#startWaiting();
@@ -157,7 +166,7 @@ export class RemovableDisk {
   }
 
   #describeDeparture(): Departure {
-    const stamp = withHead(null, this.#head?.sums(this.#writes.flushed) ?? UNKNOWN_HEAD);
+    const stamp = withHead(null, this.#head?.sums(this.#flushedInHead) ?? UNKNOWN_HEAD);
     return { stamp: this.#writes.hasWritesOfClients ? withFlag(stamp, 'unflushed') : stamp };
   }
 
@@ -219,7 +228,7 @@ export class RemovableDisk {
     }
     this.#writes.keep(write);
     if (!this.#mayBeNeeded && this.#isHalfFull) this.#writes.skip();
-    this.#head?.apply(write, write.fua ? 0 : this.#writes.latest, this.#writes.flushed);
+    this.#head?.apply(write, write.fua ? 0 : this.#writes.latest, this.#flushedInHead);
     if (this.#isHalfFull) this.#flushByItself();
     done(null);
   }
@@ -254,7 +263,7 @@ export class RemovableDisk {
 
   /** The operation may or may not have reached the disk, and no flush settles that. */
   #noteUncertain(operation: LegOperation): void {
-    if (isWrite(operation)) this.#head?.apply(operation, Infinity, this.#writes.flushed);
+    if (isWrite(operation)) this.#head?.apply(operation, Infinity, this.#flushedInHead);
   }
 
   /** Afterwards, what the disk has is known for certain, even if it leaves. */
@@ -295,7 +304,8 @@ export class RemovableDisk {
 
   #report({ operation, done }: Request, error: IoError): void {
     if (operation.kind === 'flush' || isWrite(operation)) {
-      this.#head = null;
+      this.#flushedBeforeError ??= this.#writes.flushed;
+      this.#noteUncertain(operation);
       this.#hasLostHead = true;
     }
     if (operation.kind !== 'flush') {

@@ -159,7 +159,8 @@ export class LegServer {
       },
       noteLabel: (label, isWritten) => {
         this.#watch.noteLabel(label);
-        this.#labels = { written: isWritten ? label : this.#labels.written, offered: null };
+        // A disk that has left has no place for a label either, but may have got the previous offer.
+        if (isWritten) this.#labels = { written: label, offered: null };
       },
     });
     this.#exports = new LegExports(data, labels, (owner) => {

@@ -49,5 +49,6 @@ export const LAYOUTS: Readonly<Record<string, Layout>> = {
   'bare-usb': { bus: 'usb', isBare: true },
   served: { bus: 'sata', legs: 'served' },
   'bare-served': { bus: 'sata', legs: 'served', isBare: true },
+  'nameless-served': { bus: 'sata', serial: null, legs: 'served' },
   etcd: { bus: 'usb', legs: 'etcd' },
 };

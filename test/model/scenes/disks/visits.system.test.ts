@@ -10,6 +10,7 @@ import {
   passLong,
   RETURN_MS,
   readByte,
+  SIZE_BYTES,
   WAYS_AND_LABELS,
 } from './disk-mirror.ts';
 
@@ -103,6 +104,39 @@ test.each([
     expect(await readByte(client, FAR)).toBe(0);
   },
 );
+
+test.each(['SATA', 'USB without a serial number'] as const)(
+  '%s: errors before a disk leaves neither hide a mount nor keep the disk out',
+  async (way) => {
+    const { mirror, client } = await DiskMirror.on(way);
+    const [disk] = mirror.disks;
+    const failAndLeave = async (value: number) => {
+      const unplugged = disk.unplug({ failingMs: 5000 });
+      await Promise.all([unplugged, client.write(0, block(value)).then(() => client.flush())]);
+      await pass(3000);
+    };
+    await pass(3000);
+    await failAndLeave(1);
+    disk.plug();
+    await mirror.untilWhole();
+    await failAndLeave(2);
+    disk.visit(BLOCK, block(FOREIGN));
+    disk.plug();
+    await expectUntouched(mirror, client);
+  },
+);
+
+test('a server takes back its own disk without its label, so that the mirror can refill it', async () => {
+  const { mirror } = await DiskMirror.on('leg serve');
+  const [disk] = mirror.disks;
+  await disk.unplug();
+  await pass(3000);
+  disk.visit(SIZE_BYTES, block(0));
+  disk.plug();
+  await pass(RETURN_MS);
+  await mirror.do('leg', 'clear', 'm', '0', '--yes');
+  await mirror.untilWhole();
+});
 
 test('an absence does not begin anew with an activation', async () => {
   const { mirror, client } = await DiskMirror.on('SATA');
