@@ -13,6 +13,7 @@ const UNITS = [
   'mirrorctl-disks@.service',
   'mirrorctl-alert.service',
   'mirrorctl-sleep.service',
+  'mirrorctl-release.service',
   'mirrorctl-run@.service',
   'mirrorctl-address@.service',
 ];
@@ -42,6 +43,25 @@ testUnless(missing('systemd-analyze'))('systemd accepts the installed units', ()
   const env = { ...process.env, SYSTEMD_UNIT_PATH: `${units}:` };
   const { status, stderr } = spawnSync('systemd-analyze', words, { env, encoding: 'utf8' });
   expect([status, stderr.match(/.*mirrorctl.*/g)]).toEqual([0, null]);
+});
+
+test('the rules that hide the legs are installed with the programs that they call', () => {
+  const root = install();
+  const libexec = '/usr/local/libexec/mirrorctl';
+  const read = (file: string) => readFileSync(`${root}${file}`, 'utf8');
+  expect(read('/etc/udev/rules.d/63-mirrorctl-find.rules')).toContain(
+    `="${libexec}/mirrorctl-probe `,
+  );
+  expect(read('/etc/udev/rules.d/63-mirrorctl-hide.rules')).not.toContain('="mirrorctl-links');
+  expect(read(`${libexec}/release-legs`)).toContain(`$(${libexec}/mirrorctl-probe `);
+  expect(read('/etc/systemd/system/sysinit.target.wants/mirrorctl-release.service')).toContain(
+    `${libexec}/release-legs`,
+  );
+  const answer = execFileSync(`${root}${libexec}/mirrorctl-probe`, [`${root}/no-disk`], {
+    env: { PATH: '/usr/bin:/bin', MIRRORCTL_STATE_DIR: root },
+    encoding: 'utf8',
+  });
+  expect(answer).toBe('MIRRORCTL_LEG=0\n');
 });
 
 test('the installation warns of a Node.js that another user can replace', async () => {
