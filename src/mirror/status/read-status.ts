@@ -7,6 +7,7 @@ import { attempt, expected, isOfLegOrLog, MirrorError } from '../../core/errors.
 import { findMountOf } from '../../daemon/attach/attached-use.ts';
 import { checkEveryMs, describeSchedule } from '../../daemon/check/scheduled-checks.ts';
 import { describeHook } from '../../daemon/events/alerts.ts';
+import { readMounts } from '../../io/identity/mount-table.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { MirrorStatus, ObservedStatus } from '../../schema/status/mirror-status.ts';
 import { describeTrouble } from '../../schema/trouble-record.ts';
@@ -50,7 +51,7 @@ export async function readStatus(
   const shouldBeActive = new HealthFile(paths, name).shouldBeActive(service !== null);
   const status = seenFromHere(paths, known, waiting);
   const observed = { ...status, shouldBeActive, service, waiting, attached: readAttached(mirror) };
-  return withTrimAdvice({ ...observed, verdict: verdictWithoutDaemon(observed) });
+  return withTrimAdvice({ ...observed, verdict: verdictWithoutDaemon(observed) }, typeMountedAt);
 }
 
 /** A sentence without full stop; null: this machine knows of none. */
@@ -181,4 +182,8 @@ function readHooksAndSchedule(
     checkSchedule: describeSchedule(facts, caller.now().getTime()),
     unreadableFiles: [...findUnknownFiles(files), ...(read.ok ? [] : (['settings'] as const))],
   };
+}
+
+function typeMountedAt(mountPoint: string): string | undefined {
+  return readMounts().findLast((mount) => mount.point === mountPoint)?.type;
 }
