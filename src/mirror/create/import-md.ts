@@ -127,6 +127,7 @@ export async function prepareMdImport(
       ...ofMembers,
       ...describeArray(newest, members.length, verdict),
       ...announceFirstCheck(name, verdict),
+      ...warnOfBlankLook(members),
       ...describeForeignSignatures(definition, signatures, when),
     ],
     apply: async () => {
@@ -271,6 +272,15 @@ function announceFirstCheck(name: string, { standings }: RaidVerdict): string[] 
   if (standings.filter((standing) => standing === 'current').length < 2) return [];
   return [
     `members of md often differ in unused space, and the first check reports that as a mismatch; to see now whether any file is affected: mirrorctl check ${name}`,
+  ];
+}
+
+/** With metadata 1.0 the data begins at the start of the member, where other programs find it. */
+function warnOfBlankLook(members: readonly Member[]): string[] {
+  const hidden = members.filter(({ value }) => value.data.offset > 0).map(nameOf);
+  if (hidden.length === 0) return [];
+  return [
+    `without md’s superblock, ${hidden.join(' and ')} will look empty to installers and to mkfs, which may format a disk without a question while the mirror is inactive`,
   ];
 }
 
