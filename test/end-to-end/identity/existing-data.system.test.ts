@@ -199,6 +199,7 @@ describe('import of md', () => {
     const isUntouched = () => read('a').equals(files.a) && read('b').equals(files.b);
     const plan = await mirror.do('import', 'm', 'b', 'a');
     expect(plan).toContain('4 of 30 regions');
+    expect(plan).toContain('will look empty to installers');
     expect((await served()).equals(files.a.subarray(MIB))).toBe(true);
     await mirror.do('deactivate', 'm');
     expect(isUntouched()).toBe(true);
