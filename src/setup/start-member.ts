@@ -2,6 +2,7 @@
 
 import { chmodSync, existsSync } from 'node:fs';
 import path from 'node:path';
+import { refuseOldEtcd } from '../cluster/etcd/etcd-version.ts';
 import { MirrorError } from '../core/errors.ts';
 import { pollUntil } from '../io/timers.ts';
 import { readText } from '../state-dir/json-file.ts';
@@ -30,7 +31,7 @@ export async function askForAdmission(
   site: Site,
   { cluster, authority, identity }: JoinFile,
 ): Promise<FirstStart> {
-  await runForSetup(site, 'etcd', ['--version']);
+  refuseOldEtcd(await runForSetup(site, 'etcd', ['--version']));
   const isFounder = readText(site.files.founder) === cluster.id;
   const others = cluster.hosts.filter((host) => host !== cluster.host);
   const askAll = (): Promise<PeerAnswer[]> =>

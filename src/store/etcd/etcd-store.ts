@@ -147,6 +147,7 @@ export class EtcdStore implements MirrorStore, SharedStore {
     if (converted !== undefined) refuseUnguarded(converted, this.#uri);
     await StoredMirror.with(this.#known, async (stored) => {
       await stored.refuseExisting();
+      await stored.refuseOldVersion();
       await stored.identifyLegs(this.#known);
     });
     const warning =

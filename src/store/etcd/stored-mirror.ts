@@ -13,6 +13,7 @@ import {
   examineMembers,
   KeptConnections,
 } from '../../cluster/etcd/etcd-members.ts';
+import { refuseOldEtcd } from '../../cluster/etcd/etcd-version.ts';
 import { KeyNews } from '../../cluster/etcd/key-news.ts';
 import { createMirror } from '../../cluster/rules/create-and-change.ts';
 import { sharedLabel, uuidOf } from '../../cluster/rules/leg-proof.ts';
@@ -107,6 +108,14 @@ export class StoredMirror {
   /** How long the session of a dead machine can last. */
   leaseMsMax(): Promise<number> {
     return findLeaseMsMax(this.#client, { timeoutMs: this.#timeoutMs }).catch(() => LEASE_MS_MAX);
+  }
+
+  /** Throws SETUP_REFUSED. Some versions of etcd tell their number only to their user root. */
+  async refuseOldVersion(): Promise<void> {
+    const status = await this.#client
+      .call('Status', {}, { timeoutMs: this.#timeoutMs })
+      .catch(() => null);
+    if (status !== null) refuseOldEtcd(status.version);
   }
 
   examineMembers(): Promise<EtcdMember[]> {
