@@ -21,7 +21,7 @@ import {
   TCP_SILENCE_MS_MAX,
 } from '../../core/time-limits.ts';
 import { compareMedia, type FoundLeg, isWrittenByOthers } from '../../engine/identity/judge-leg.ts';
-import type { Done } from '../../io/backend.ts';
+import type { Done, IoError } from '../../io/backend.ts';
 import type { LegTraits } from '../../io/copy/copy-access.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import { ioError } from '../../io/syscalls/io-error.ts';
@@ -52,6 +52,7 @@ import { type NbdAddress, type NbdUri, parseNbdUri } from '../../schema/nbd-uri.
 import { describeReportFault, type LegReport, readReport } from './ask-server.ts';
 import type { LegOperation, ServerOffer } from './wire-operations.ts';
 import { requestOf, wireOperationOf } from './wire-operations.ts';
+import { zeroAroundHoles } from './zero-around-holes.ts';
 
 export interface RemoteIo {
   openStream(socket: Socket): OpenStream;
@@ -225,6 +226,28 @@ export class LegConnections {
   }
 
   submit(operation: LegOperation, done: Done): void {
+    const [offer] = this.#offers;
+    if (
+      operation.kind === 'zero' &&
+      operation.mayPunch &&
+      offer?.isForeign &&
+      offer.hasAllocation
+    ) {
+      void zeroAroundHoles(operation, (part, ended) => this.#submitPart(part, ended)).then(done);
+    } else this.#request(operation, done);
+  }
+
+  /** The leg may have been closed since the previous part. */
+  #submitPart(operation: LegOperation, done: Done): void {
+    if (this.#isClosed) done(this.#closedError(operation));
+    else this.#request(operation, done);
+  }
+
+  #closedError({ kind }: LegOperation): IoError {
+    return ioError('EIO', `${this.uri.text}: ${kind}: the leg is no longer used`);
+  }
+
+  #request(operation: LegOperation, done: Done): void {
     const id = this.#nextId;
     this.#nextId += 1;
     this.#pending.set(id, { operation, done });
@@ -239,7 +262,7 @@ export class LegConnections {
     this.#disconnect();
     await Promise.all([earlier, this.#previous]);
     for (const { operation, done } of this.#pending.values()) {
-      done(ioError('EIO', `${this.uri.text}: ${operation.kind}: the leg is no longer used`));
+      done(this.#closedError(operation));
     }
     this.#pending.clear();
   }

@@ -1,6 +1,6 @@
 /** Legs on other servers than `leg serve`, such as nbdkit with the limits that it can announce. */
 import { spawn } from 'node:child_process';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { byteCount, byteOffset, legIndex } from '../../../src/core/units.ts';
@@ -58,6 +58,26 @@ testUnless(noNbdkit)('requests are split to the largest size that a server accep
   await copySamples(uri, `${directory}/samples`);
   expect(readFileSync(`${directory}/samples`).equals(readFileSync(file))).toBe(true);
 });
+
+testUnless(noNbdkit)(
+  'a discard does not fill a sparse leg whose server allocates zeroes',
+  async () => {
+    const { file, uri } = await serve((at) => ['--filter=nozero', 'file', at, 'zeromode=emulate']);
+    truncateSync(file, 0);
+    writeFileSync(file, Buffer.alloc(65_536, 1));
+    truncateSync(file, MIB);
+    const device = remoteDevice(uri, { sizeBytes: MIB, owner: null });
+    const io = { openStream: socketStream, wakeWithin: () => {} };
+    const connections = new LegConnections(device, 1, io, { cacheLost: () => {} });
+    onTestFinished(() => connections.close());
+    await expect.poll(() => connections.isAttached, WAIT_LIMIT).toBe(true);
+    const place = { leg: legIndex(1), offset: byteOffset(7), length: byteCount(MIB - 7) };
+    const discard = { kind: 'zero', ...place, mayPunch: true, fua: true } as const;
+    expect(await new Promise((done) => connections.submit(discard, done))).toBeNull();
+    expect(statSync(file).blocks * 512).toBeLessThan(MIB / 4);
+    expect(readFileSync(file).equals(Buffer.alloc(MIB).fill(1, 0, 7))).toBe(true);
+  },
+);
 
 test('another server gets one connection, which a full TCP window does not end', async () => {
   const server = new TestServer(socketTransports());
