@@ -155,7 +155,8 @@ class EngineWorker {
         ...{ backend: timed, failures, retry },
         writeState: (state) => {
           this.#post({ kind: 'writeState', state });
-          this.#legs.markOnline(state.missing);
+          // The first table may store its state while it is being opened. The activation has marked its legs.
+          if (this.#table !== undefined) this.#legs.markOnline(state.missing);
         },
       },
       this.#engineContext(sums, changes),

@@ -302,7 +302,11 @@ export class LegAvailability {
 
   /** Marks those of the legs that have missed writes and stay online. Nothing waits for that. */
   markOnline(missing: LegMask): void {
-    const legs = legsOf(intersection(missing, this.#host.table().engine.state.syncMap.onlineLegs));
+    const online = legsOf(
+      intersection(missing, this.#host.table().engine.state.syncMap.onlineLegs),
+    );
+    // The engine learns of the failure of a leg that hangs before it takes the leg offline.
+    const legs = online.filter((leg) => this.timed.refusal(leg) === null);
     if (legs.length > 0) this.#askForMarks(legs);
   }
 
