@@ -184,6 +184,8 @@ export interface OtherMachines {
 }
 
 export interface PreparedActivation extends PendingActivation {
+  /** The named source may be the disk of another leg, so the records say nothing about it. */
+  readonly isSourceAmbiguous?: boolean | undefined;
   /** The data that is lost on legs, as sentences without full stop; null if none. */
   readonly loss: string | null;
 }

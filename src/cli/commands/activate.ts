@@ -7,7 +7,7 @@
  * daemon/process/.
  */
 
-import { EXIT, type ExitCode, expected, MirrorError } from '../../core/errors.ts';
+import { attempt, EXIT, type ExitCode, expected, MirrorError } from '../../core/errors.ts';
 import { formatPeriod } from '../../core/sizes.ts';
 import { RESERVATION_SECONDS } from '../../core/time-limits.ts';
 import { legIndex } from '../../core/units.ts';
@@ -17,11 +17,13 @@ import { findCertificates } from '../../daemon/listen-addresses.ts';
 import { LiveSettings } from '../../daemon/live-settings.ts';
 import { type DaemonParent, findParent } from '../../daemon/process/background-process.ts';
 import type { DaemonHost } from '../../daemon/run-daemon.ts';
+import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import { parseInjectedFault } from '../../io/injected-faults.ts';
 import { findGroup } from '../../io/sockets/socket-access.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import { findLeg, resolveLeg } from '../../legs/leg-address.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
+import type { LegPlace } from '../../schema/definition.ts';
 import { HOOK_EVENTS } from '../../schema/event.ts';
 import { HOOK, type Hook } from '../../schema/settings/setting-table.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
@@ -346,7 +348,7 @@ async function requestFrom(
     mode: flags.has('take-over') ? 'takeOver' : request.mode,
     readOnly: readOnlyFrom(flags),
     io: { ...request.io, faults: await faultsFrom(environment, mirror, flags) },
-    source: source === null ? null : resolveLeg(await mirror.definition(), source, cwd),
+    source: source === null ? null : await presentPlaceOf(mirror, source, cwd),
     logIntent: logIntentOf(flags),
     confirmed: flags.has('yes'),
     dryRun: flags.has('dry-run'),
@@ -358,6 +360,16 @@ async function requestFrom(
       advance: () => extendStart(environment),
     },
   };
+}
+
+/** A disk may have another name than the definition says. Either one names its leg. */
+async function presentPlaceOf(mirror: Mirror, word: string, cwd: string): Promise<LegPlace> {
+  const store = await mirror.store();
+  const defined = await store.readDefinition();
+  const present = (await store.readPresentNames?.()) ?? defined;
+  const named = attempt(() => resolveLeg(present, word, cwd));
+  if (named.ok) return named.value;
+  return resolveLeg(present, `${findLegIndex(defined, resolveLeg(defined, word, cwd))}`, cwd);
 }
 
 async function sourceFrom(

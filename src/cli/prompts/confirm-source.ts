@@ -52,6 +52,7 @@ export async function prepareWithSource(
     if (!(error instanceof MirrorError) || error.code !== 'CONFIRMATION_NEEDED') throw error;
     throw new MirrorError(error.code, `${error.message}; ${loss}`, error.facts, error.hint, error);
   });
+  if (prepared.isSourceAmbiguous) return prepared;
   const notes = confirmed && !dryRun ? [`${mirror.name}: ${loss}`] : [];
   return {
     ...prepared,

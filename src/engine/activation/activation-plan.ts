@@ -74,6 +74,8 @@ export interface ActivationPlan {
   readonly verdicts: readonly (LegJudgement | null)[];
   /** Legs that hold no valid data. The primary is among them only if the administrator named it. */
   readonly blank: readonly LegIndex[];
+  /** See `RecognizedLegs.ambiguous`. */
+  readonly isSourceAmbiguous?: boolean;
   /** See `RecognizedLegs.inDoubt`. Absent: none, or the administrator has named the source. */
   readonly inDoubt?: readonly LegIndex[] | undefined;
   /** Legs that lose their present content, because it is not the mirror's or another was named. */
@@ -141,6 +143,7 @@ export function planActivation(input: PlanInput): ActivationPlan {
     isNamed: source !== null,
     overruled: legs.outdated,
     isSourcePartial: isSourcePartial(input, legs),
+    isSourceAmbiguous: legs.ambiguous.includes(primary),
     sourcePath: definition.legs[primary]?.path ?? '',
     session: (stateFile?.session ?? 0) + 1,
     stateFile,

@@ -268,22 +268,27 @@ function judgeDisks(
     const verdict = verdicts[leg];
     return !verdict || !(isProved(verdict) || verdict.evidence === 'absence');
   });
+  const lookalikes = records.map((known, leg) => {
+    const [one, others] = [found[leg], unplaced.filter((record) => record !== known)];
+    return one ? findLookalikes(known, one, others) : [];
+  });
   const claims = records.map((known, leg): Claim | null => {
     const [verdict, one] = [verdicts[leg], found[leg]];
     if (!verdict || !one) return null;
     // An empty disk beside one with data has taken the place of the leg.
     if (verdict.evidence === 'enclosure' && hasData && isEmpty(one)) return null;
-    const others = unplaced.filter((record) => record !== known);
-    const lookalikes = findLookalikes(known, one, others);
-    return claimOf({ known, found: one, verdict }, lookalikes, 'activation');
+    return claimOf({ known, found: one, verdict }, lookalikes[leg] ?? [], 'activation');
   });
   const services = claims.map((claim) => {
     const others = claims.flatMap((other) => (other === null || other === claim ? [] : [other]));
     return claim && mayServe(claim, sourceAmong(others), 'activation');
   });
-  const isUndecided = claims.some(
-    (claim, leg) => claim?.identity === 'ambiguous' && services[leg] === 'needs-owner',
-  );
+  const isUndecided = claims.some((claim, leg) => {
+    // The disk in the place of an outdated leg may be that of the missing one, which has all data.
+    if (services[leg] === 'waits')
+      return lookalikes[leg]?.some(({ missesSince }) => missesSince === null);
+    return claim?.identity === 'ambiguous' && services[leg] === 'needs-owner';
+  });
   const ambiguous = verdicts.flatMap((verdict, leg) =>
     isUndecided && verdict?.evidence === 'enclosure' ? [legIndex(leg)] : [],
   );

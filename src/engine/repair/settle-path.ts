@@ -266,8 +266,23 @@ export class SettlePath {
     });
   }
 
-  #end({ region, equal, isSettled, done }: Job): void {
+  /**
+   * The comparison has named all that a held leg has of its own in `region`. If it stayed unheard in the other
+   * blocks, each that is discarded before the release would hold it again.
+   */
+  #hearHeld(region: RegionIndex, returned: LegMask): void {
+    const { damage, legs, trust } = this.#state;
+    const range = this.#state.rangeOf(region);
+    const { unreadable } = damage.of(legs.primary);
+    if (has(damage.doubtedIn(range), legs.primary) || overlaps(unreadable, range)) return;
+    for (const leg of legsOf(intersection(returned, damage.heldIn(range)))) {
+      trust.hear(maskOf(leg), withoutBytes([range], damage.of(leg).disputed ?? NO_BYTES));
+    }
+  }
+
+  #end({ region, returned, equal, isSettled, done }: Job): void {
     const { trust, regionHash } = this.#state;
+    if (isSettled) this.#hearHeld(region, returned);
     // During a recovery, the region counts as settled only after the copy. To settle it now would make the
     // legs that still differ unheard until then.
     if (isSettled && regionHash.stateOf(region) !== 'recovering') this.#state.settle(region, equal);

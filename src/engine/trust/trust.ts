@@ -360,7 +360,12 @@ export class Trust {
 
   /** Every block of `ranges` has a checksum now, so no leg is unheard there any more. */
   prove(ranges: ByteRanges): void {
-    this.#damage.change(this.#map.allLegs, (record) => withoutUnheard(record, ranges));
+    this.hear(this.#map.allLegs, ranges);
+  }
+
+  /** `legs` have no version of their own in `ranges`. */
+  hear(legs: LegMask, ranges: ByteRanges): void {
+    this.#damage.change(legs, (record) => withoutUnheard(record, ranges));
   }
 
   hold(range: ByteRange, legs: LegMask): void {

@@ -40,7 +40,10 @@ export async function findRenamedDisk(
 ): Promise<LegPlace | null> {
   const { identity, offsetBytes } = record;
   const disks = listDisks().filter((disk) => mayHaveIdentity(disk, identity));
-  const legs = disks.map(({ path }) => ({ path, offsetBytes }));
+  const legs = disks.map(({ path, stat }) => ({
+    path: findPathOf(stat.rdev, record.path) ?? path,
+    offsetBytes,
+  }));
   const found = await findOnlineLegs({ legs, sizeBytes });
   const isLeg = (leg: FoundLeg | null | undefined): boolean => {
     if (leg == null || !isLegOf(stateFile.uuid, record, leg)) return false;

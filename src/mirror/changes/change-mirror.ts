@@ -245,7 +245,9 @@ async function prepareResize(
 /** `newFile`: see `ChangeRequest`. */
 async function presentDefinition(mirror: MirrorAccess): Promise<MirrorDefinition> {
   const store = await mirror.store();
-  return await (store.readPresentNames?.() ?? store.readDefinition());
+  // A daemon follows its disks itself.
+  const followed = mirror.isActiveHere() ? undefined : store.readPresentNames?.();
+  return await (followed ?? store.readDefinition());
 }
 
 async function prepareInStore(

@@ -137,6 +137,7 @@ async function readMirror(
   if (outdated.length > 0 && !isMove) {
     throw new MirrorError('LEG_CHANGED', `${name}: ${outdated.join('; ')}`, { mirror: name });
   }
+  if (!isMove) refuseAmbiguous(definition, legs);
   const isInDoubt = legs.inDoubt.length > 0 && definition.legs.length > 1;
   if (isInDoubt && change.change === 'resize') throw notComparedError(name);
   return {
@@ -235,6 +236,23 @@ function resizeUnusedLog(definition: MirrorDefinition, devices: readonly OpenDev
     const { regionCount } = RegionGeometry.of(sizeBytes, regionSizeBytes);
     writeStart({ path: log.path, sizeBytes: byteCount(bytes.length) }, newLogHeader(regionCount));
   });
+}
+
+/** Any change would act on records that may be those of other disks. */
+function refuseAmbiguous({ name, legs }: MirrorDefinition, { ambiguous }: RecognizedLegs): void {
+  const [leg] = ambiguous;
+  if (leg === undefined) return;
+  const message = `leg ${legs[leg]?.path} has no label, so its enclosure may now hold the disk of another leg`;
+  throw new MirrorError('LEG_CHANGED', message, { mirror: name }, [
+    step(
+      'to look at each disk: ',
+      command`mirrorctl activate ${name} --read-only --source LEG --detach`,
+    ),
+    step(
+      'to go on with the right one: ',
+      command`mirrorctl activate ${name} --source LEG --detach`,
+    ),
+  ]);
 }
 
 /** A resize gives the disks new stamps, which would end the doubt. */

@@ -67,13 +67,12 @@ export async function followDisks(
   return { definition, bridge, stateFile: matchLegs(definition, bridge), notes };
 }
 
-/** See `MirrorStore.readPresentNames`. A daemon follows its disks itself. */
+/** See `MirrorStore.readPresentNames`. */
 export async function readPresentNames(
   paths: StatePaths,
   defined: MirrorDefinition,
 ): Promise<MirrorDefinition> {
-  const isActive = findDaemon(paths, defined.name) !== null;
-  const stateFile = isActive ? null : findStateFile(paths, defined);
+  const stateFile = findStateFile(paths, defined);
   if (!stateFile?.legs.some(isOfDisk)) return defined;
   await probeLegs(defined);
   const located = await locateOfflineLegs(defined, stateFile, await examineLegs(defined));

@@ -7,9 +7,10 @@
 
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { step } from '../../core/advice.ts';
+import { command, formatAdvice, step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
+import type { LegIndex } from '../../core/units.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { type ActiveTable, createTable } from '../../daemon/active-table.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
@@ -40,9 +41,15 @@ import { heldLeg } from '../../legs/local-or-remote.ts';
 import type { OpenedDevices } from '../../legs/open-legs.ts';
 import { closeLeg, deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
 import { prepareTakeOver } from '../../legs/sources/take-over.ts';
-import { type MirrorDefinition, withLegOnline } from '../../schema/definition.ts';
+import {
+  isSameLeg,
+  type LegPlace,
+  type MirrorDefinition,
+  withLegOnline,
+} from '../../schema/definition.ts';
 import { nameActivation } from '../../schema/lineage.ts';
 import { describePartial } from '../../schema/partial-leg.ts';
+import type { StateFile } from '../../schema/recorded-state.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
@@ -85,18 +92,17 @@ export async function prepareActivation(
   const { stored, notes } = await readStored(request);
   const { definition } = stored;
   const isReadOnly = request.readOnly ?? definition.readOnly;
+  const mayWrite = !isReadOnly && !request.dryRun;
   const available = await openDevices(stored, isReadOnly, request.dryRun);
   const { devices, missing } = available;
   try {
     const takeOver = prepareTakeOver(request.paths, definition, isReadOnly);
-    const mayWrite = !isReadOnly && !request.dryRun;
     const completed = await completeInput(request, stored, available, mayWrite);
     const found = await admitTouchedLegs(request, completed, available, mayWrite);
     const { input, plan, losses } = await planUsable(request, found, available, isReadOnly);
     refuseWithoutSource(input, plan, missing, request.degraded);
     const clients = new KnownClients(request.paths, definition, isReadOnly, gapOf(input, plan));
-    const kept = createSideFiles(request, isReadOnly);
-    const { sums, changes } = kept;
+    const { sums, changes } = createSideFiles(request, isReadOnly);
     sums.plan(input, plan);
     const { answer, loss } = askLastCopies(request, definition, plan);
     const comparison = isReadOnly ? null : planComparison(request.paths, input, plan, sums.isLost);
@@ -109,6 +115,7 @@ export async function prepareActivation(
         ...clients.notes,
       ],
       loss: joinLosses(loss, formatLosses(losses), clients.question),
+      isSourceAmbiguous: plan.isSourceAmbiguous,
       acquire: async () => {
         takeOver(plan);
         clients.commit();
@@ -117,8 +124,8 @@ export async function prepareActivation(
         carryLine(backups, input);
         const table = createFirstTable({ definition, devices, missing }, plan, isReadOnly);
         const activation = nameActivation(new Date().toISOString(), randomUUID());
-        const planned = createStateFile(definition, plan, input.found, randomUUID, activation);
-        const stateFile = distrustLeftOut(planned, missing);
+        const stateFile = createFirstState(input, plan, activation, missing);
+        const kept = { sums, changes };
         const files = new StateAndLabels(request.paths, isReadOnly, table, stateFile, kept);
         sums.open(input, activation);
         // Another program may have changed all touched legs alike.
@@ -137,6 +144,15 @@ export async function prepareActivation(
     closeDevices(devices);
     throw withMoveHint(error, definition);
   }
+}
+
+function createFirstState(
+  { definition, found }: PlanInput,
+  plan: ActivationPlan,
+  activation: string,
+  missing: OpenedDevices['missing'],
+): StateFile {
+  return distrustLeftOut(createStateFile(definition, plan, found, randomUUID, activation), missing);
 }
 
 function createFirstTable(
@@ -179,8 +195,22 @@ function askLastCopies(
   const copies = recordedCopies(definition, plan.stateFile);
   const answer = findLastCopies(copies, { change: 'activate', plan, dropsSums });
   const mixture = plan.isSourcePartial ? describePartial(plan.sourcePath) : null;
-  const loss = joinLosses(mixture, ...(plan.overruled ?? []), formatLossOfSums(definition, answer));
+  const guess = plan.isSourceAmbiguous
+    ? describeAmbiguousSource(definition.name, plan.sourcePath)
+    : null;
+  const loss = joinLosses(
+    guess,
+    mixture,
+    ...(plan.overruled ?? []),
+    formatLossOfSums(definition, answer),
+  );
   return { answer, loss: (readOnly ?? definition.readOnly) ? null : loss };
+}
+
+function describeAmbiguousSource(name: string, path: string): string {
+  const look = command`mirrorctl activate ${name} --read-only --source LEG --detach`;
+  const danger = `leg ${path} has no label, so it may be the disk that has missed writes, and copying from it would undo them`;
+  return formatAdvice([step(danger), step('to look at each disk first: ', look)]);
 }
 
 function createSideFiles(
@@ -283,7 +313,7 @@ async function readStored(
     writeStateFile(paths, name, bridge);
     writeDefinition(paths, followed);
   }
-  const named = source && findLegIndex(defined, source);
+  const named = source && findSource(source, followed, defined);
   const definition: MirrorDefinition = {
     // The session stores this after the state file has made the leg the primary. If the activation
     // ends earlier, the leg is still offline, and no recovery overwrites it.
@@ -294,6 +324,16 @@ async function readStored(
   };
   const isStateDamaged = !read.ok;
   return { stored: { definition, stateFile, isStateDamaged, source: named, offline }, notes };
+}
+
+/** A disk may have another name than the definition says. Either one names its leg. */
+function findSource(
+  source: LegPlace,
+  present: MirrorDefinition,
+  defined: MirrorDefinition,
+): LegIndex {
+  const isPresentName = present.legs.some((leg) => isSameLeg(leg, source));
+  return findLegIndex(isPresentName ? present : defined, source);
 }
 
 /** Adds what the legs and the log say. */

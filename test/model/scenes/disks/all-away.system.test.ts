@@ -263,8 +263,22 @@ test('an outdated disk without a label does not serve from the bay of the comple
   expect(mirror.contentOf(0)[FAR]).toBe(2);
 });
 
+test('a disk that is alone in the bay of the outdated one is not overwritten for it', async () => {
+  const { mirror } = await exchangeBays('deactivate');
+  await mirror.disks[0].unplug();
+  const cleared = await mirror.run('leg', 'clear', 'm', '/dev/sda', '--yes');
+  expect([cleared.exitCode, cleared.stderr]).toEqual([78, expect.stringContaining('--source')]);
+});
+
 test('nor does it at an activation', async () => {
   const { mirror } = await exchangeBays('deactivate');
+  for (const source of ['/dev/sda', '/dev/sdb']) {
+    const { stderr } = await mirror.run('activate', 'm', '--source', source, '--detach');
+    expect(stderr).toContain(
+      `${source} has no label, so it may be the disk that has missed writes`,
+    );
+    expect(stderr).not.toContain('may have the right data');
+  }
   expect((await mirror.run('activate', 'm', '--detach')).stderr).toContain('--source LEG');
   expect(mirror.contentOf(1)[FAR]).toBe(2);
 });

@@ -138,6 +138,22 @@ test('a server takes back its own disk without its label, so that the mirror can
   await mirror.untilWhole();
 });
 
+test.each(['SATA', 'SATA by id'] as const)(
+  '%s: a visited disk can be named as the source',
+  async (way) => {
+    const { mirror, client } = await DiskMirror.on(way);
+    const [disk] = mirror.disks;
+    await LEAVE['a deactivation'](mirror, client);
+    await disk.unplug();
+    disk.visit(BLOCK, block(FOREIGN));
+    disk.plug('/dev/sdh');
+    await mirror.activate('--source', '0', '--yes');
+    await mirror.untilWhole();
+    expect(mirror.contentOf(1)[BLOCK]).toBe(FOREIGN);
+    expect((await mirror.status()).legs.map(({ path }) => path)).toEqual(mirror.presentPaths);
+  },
+);
+
 test('an absence does not begin anew with an activation', async () => {
   const { mirror, client } = await DiskMirror.on('SATA');
   const [disk] = mirror.disks;

@@ -1,6 +1,7 @@
 /** A leg has all data long before recovery has made the free space equal. */
 import { randomBytes } from 'node:crypto';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { commonBytes } from '../../../../src/core/byte-ranges.ts';
 import { Inbox } from '../support/hooks.ts';
 import { type ModelDisk, reboot } from '../support/model-disk.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
@@ -124,6 +125,35 @@ describe('with checksums, a disk that is late after a power failure', () => {
     await late.unplug();
     await mirror.activate();
   }
+
+  test('is held only once, although blocks beside the disputed one lose their checksums', async () => {
+    const ssd = () => usedDisk({ afterDiscard: 'zeroes' });
+    const mirror = await UsedMirror.on([ssd(), ssd()], '--checksums');
+    await mirror.do('set', 'm', 'throttle=off');
+    await mirror.inSync();
+    const write = async (at: number, length: number) => {
+      const client = await mirror.connect();
+      await client.write(at, randomBytes(length)).finally(() => client.close());
+    };
+    await write(FAR, REGION_BYTES);
+    await mirror.do('deactivate', 'm');
+    await mirror.activate();
+    await (await mirror.connect()).write(FAR, randomBytes(BLOCK));
+    await startWithout(mirror, mirror.disks[1]);
+    await write(FAR + BLOCK, 512);
+    mirror.disks[1].plug();
+    await pass(20_000);
+    expect((await mirror.status()).problems).toContain('leg-held');
+    const { legs } = JSON.parse(fs.readFileSync(`${mirror.stateDir}/m.state.json`, 'utf8'));
+    const region = [{ offset: FAR, length: REGION_BYTES }];
+    expect(commonBytes(legs[1].damage.unheard, region)).toEqual(legs[1].damage.disputed);
+
+    await mirror.free(FAR + REGION_BYTES / 2, REGION_BYTES / 2);
+    await write(FAR + REGION_BYTES - BLOCK, 512);
+    await mirror.do('leg', 'clear', 'm', '1', '--yes');
+    await pass(20_000);
+    expect((await mirror.status()).problems).not.toContain('leg-held');
+  });
 
   const meanwhile: Record<string, (mirror: UsedMirror) => Promise<unknown>> = {
     nothing: async () => {},
