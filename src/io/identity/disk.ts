@@ -99,6 +99,8 @@ interface DiskAbilities {
   /** It can make one write durable without flushing its cache. */
   readonly hasFua: boolean;
   readonly isRotational: boolean;
+  /** Its zones must be written in order, as those of a host-managed SMR disk. */
+  readonly isHostManaged: boolean;
 }
 
 /** Where sysfs does not tell, a command is worth a try, but no write is taken for durable. */
@@ -112,6 +114,7 @@ export function abilitiesOf(number: string): DiskAbilities {
     canPunch: readQueue('write_zeroes_max_bytes') !== '0' && !allocatesZeroes(directory),
     hasFua: readQueue('fua') === '1',
     isRotational: readQueue('rotational') === '1',
+    isHostManaged: readQueue('zoned') === 'host-managed',
   };
 }
 
@@ -276,14 +279,26 @@ function readDiskName(number: string): DiskName | null {
 }
 
 /**
- * Linux zeroes a SCSI disk by WRITE SAME, and lets it unmap the blocks only if the disk promises zeroes for
- * those (LBPRZ). qemu's disks do not. It also applies to a partition of such a disk, and to dm or md above it.
- * Source: sd_config_write_same in drivers/scsi/sd.c.
+ * True if the command to write zeroes may take space, although the disk can discard. It also applies to a
+ * partition of such a disk, and to dm or md above it.
+ *
+ *   SCSI         Linux lets WRITE SAME unmap the blocks only if the disk promises zeroes for those (LBPRZ).
+ *                qemu's disks do not (sd_config_write_same in drivers/scsi/sd.c).
+ *   virtio-blk   qemu 9.1 and later allocate zeroes unless the drive has `discard=unmap`, and a guest cannot
+ *                see that option (bdrv_co_do_pwrite_zeroes in qemu's block/io.c).
+ *   NVMe         Only some disks deallocate zeroes (DLFEAT in drivers/nvme/host/core.c). Older kernels do not
+ *                show which.
  */
 function allocatesZeroes(directory: string): boolean {
+  const places = (name: string): string[] => [`${directory}/${name}`, `${directory}/../${name}`];
   const list = (name: string): string[] =>
-    namesIn(`${directory}/${name}`).map((entry) => `${directory}/${name}/${entry}`);
-  const [disk] = [...list('device/scsi_disk'), ...list('../device/scsi_disk')];
-  if (disk === undefined) return [...list('slaves'), ...list('../slaves')].some(allocatesZeroes);
-  return readSysfs(`${disk}/zeroing_mode`)?.endsWith('_unmap') === false;
+    places(name).flatMap((place) => namesIn(place).map((entry) => `${place}/${entry}`));
+  const has = (name: string, value: string): boolean =>
+    places(name).some((place) => readSysfs(place)?.startsWith(value));
+  const [disk] = list('device/scsi_disk');
+  if (disk !== undefined) return readSysfs(`${disk}/zeroing_mode`)?.endsWith('_unmap') === false;
+  if (has('device/modalias', 'virtio:')) return true;
+  const isNvme = has('nsid', '');
+  if (isNvme) return has('queue/write_zeroes_unmap_max_hw_bytes', '0');
+  return list('slaves').some(allocatesZeroes);
 }

@@ -38,7 +38,7 @@ import {
   identityOf,
   pathOfDescriptor,
 } from '../identity/device-identity.ts';
-import { blockDeviceSize, canBeUnplugged } from '../identity/disk.ts';
+import { abilitiesOf, blockDeviceSize, canBeUnplugged } from '../identity/disk.ts';
 import { ENOSYS, EOPNOTSUPP, preadNowait } from '../syscalls/file-calls.ts';
 import { codeOf, errnoName, errnoText, formatCause } from '../syscalls/io-error.ts';
 import { describeHolder, describeKernelUse, findOtherWay, THIS_PROCESS } from './device-holders.ts';
@@ -192,6 +192,7 @@ function isLockedByUnknown(error: unknown, { role }: DeviceRequest): boolean {
 function openLocal(request: DeviceRequest, identity: DeviceIdentity): OpenDevice {
   const { access, path } = request;
   const isWritable = access === 'write';
+  if (isWritable) refuseHostManaged(request, identity);
   const fd = convertErrors(request, () => openAs(request, identity), identity);
   try {
     if (access !== 'peek') lock(request, fd, identity);
@@ -349,6 +350,16 @@ function notADeviceError(request: DeviceRequest, stat: BigIntStats): MirrorError
     about(request, `is ${what}, not a file or block device`),
     { path: request.path },
     'use a regular file or a block device',
+  );
+}
+
+function refuseHostManaged(request: DeviceRequest, { kind, id }: DeviceIdentity): void {
+  if (kind !== 'block' || !abilitiesOf(blockNumberIn(id)).isHostManaged) return;
+  throw new MirrorError(
+    ERROR_CODES[request.role].unusable,
+    about(request, 'is a host-managed zoned disk, which accepts only sequential writes'),
+    { path: request.path },
+    'use a disk that can be written at any place',
   );
 }
 

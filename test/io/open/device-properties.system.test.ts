@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { blockDeviceSize } from '../../../src/io/identity/disk.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import {
@@ -51,4 +51,32 @@ testUnless(noLoopDevices ?? noMounts)('zeroesByWriting knows files and disks wit
   });
   expect(withHoles).toEqual([false, false]);
   expect(without).toEqual([true, true]);
+});
+
+/** Lets each file in sysfs whose path ends with a key have that value. */
+function pretendSysfs(files: Readonly<Record<string, string>>): void {
+  const { readFileSync } = fs;
+  const read = vi.spyOn(fs, 'readFileSync').mockImplementation((file, options) => {
+    const found = Object.entries(files).find(([name]) => String(file).endsWith(name));
+    return found?.[1] ?? readFileSync(file, options);
+  });
+  onTestFinished(() => read.mockRestore());
+}
+
+for (const [kind, files, allocates] of [
+  ['virtio-blk', { 'device/modalias': 'virtio:d00000002v00001AF4' }, true],
+  ['NVMe that keeps zeroes', { nsid: '1', write_zeroes_unmap_max_hw_bytes: '0' }, true],
+  ['NVMe that deallocates zeroes', { nsid: '1', write_zeroes_unmap_max_hw_bytes: '4096' }, false],
+] as const) {
+  testUnless(noLoopDevices)(`${kind} gets a discard as zeroes only if that takes no space`, () => {
+    const disk = attachLoop(scratchFile(scratchDirectory(), 'disk', 65_536));
+    pretendSysfs({ ...files, discard_max_bytes: '4096', write_zeroes_max_bytes: '4096' });
+    expect(openLeg(disk)).toMatchObject({ zeroesByWriting: allocates, canDiscard: true });
+  });
+}
+
+testUnless(noLoopDevices)('a host-managed SMR disk is refused with the reason', () => {
+  const disk = attachLoop(scratchFile(scratchDirectory(), 'disk', 65_536));
+  pretendSysfs({ 'queue/zoned': 'host-managed' });
+  expect(() => openLeg(disk)).toThrow(/host-managed zoned disk.*only sequential writes/);
 });
