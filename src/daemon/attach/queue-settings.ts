@@ -27,7 +27,7 @@ const WRITE_MS_MAX = 2000;
 /** The driver sets this to its default with each new connection. */
 export const QUICK_RESEND: QueueSettings = { io_timeout: String(RESEND_MS) };
 
-/** For a device whose earlier settings were not recorded, as by the attacher of an older release. */
+/** Also for a device whose earlier settings were not recorded, as by the attacher of an older release. */
 const DEFAULT_RESEND: QueueSettings = { io_timeout: '30000' };
 
 /**
@@ -41,6 +41,48 @@ export function settingsForMirror(isRotational: boolean): QueueSettings {
     scheduler: 'none',
     wbt_lat_usec: '0',
   };
+}
+
+/** Disks spin down after minutes without requests. */
+const IDLE_MS = 60_000;
+
+/**
+ * Linux logs "Possible stuck request" for each request each time that `io_timeout` has passed
+ * (nbd_xmit_timeout in drivers/block/nbd.c), which is a flood while a disk spins up. A request keeps the
+ * value with which it began. So an idle device gets the driver's default, until it has answered again.
+ */
+export class ResendRules {
+  #completed: number | null = null;
+  #busyAtMs = 0;
+  #isIdle = false;
+
+  /** Returns the settings to write; null: they stay. */
+  observe({ completed, inFlight }: RequestCounts, nowMs: number): QueueSettings | null {
+    // A device whose requests hang is not idle, and to write a setting would wait for them.
+    const isStalled = inFlight > 0 && !this.#isIdle;
+    if (completed !== this.#completed || isStalled) this.#busyAtMs = nowMs;
+    this.#completed = completed;
+    const isIdle = nowMs - this.#busyAtMs >= IDLE_MS;
+    if (isIdle === this.#isIdle) return null;
+    this.#isIdle = isIdle;
+    return isIdle ? DEFAULT_RESEND : QUICK_RESEND;
+  }
+}
+
+interface RequestCounts {
+  readonly completed: number;
+  readonly inFlight: number;
+}
+
+/**
+ * Reads no file in `queue`, because that would block while a setting is being written.
+ * Source: Linux Documentation/block/stat.rst.
+ */
+export async function adjustResend(index: number, rules: ResendRules): Promise<void> {
+  const fields = readSysfs(`/sys/block/nbd${index}/stat`)?.split(/\s+/).map(Number) ?? [];
+  const [reads = 0, writes = 0, inFlight = 0] = [fields[0], fields[4], fields[8]];
+  const settings = rules.observe({ completed: reads + writes, inFlight }, performance.now());
+  if (settings !== null) await writeQueue(index, settings);
 }
 
 const fileOf = (index: number, name: string): string => `/sys/block/nbd${index}/queue/${name}`;
