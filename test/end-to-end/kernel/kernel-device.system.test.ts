@@ -70,7 +70,7 @@ protection attacher $(cat /sys/block/nbd0/pid)
 mkdir /r/tmp/other
 cp /r/tmp/state/m.json /r/tmp/other
 run attach m --state-dir /tmp/other
-mkfs.ext4 -q /dev/mirrorctl/m
+mkfs.ext4 -q -E nodiscard /dev/mirrorctl/m
 run attach m --mount /mnt
 run status m
 dd if=/dev/zero of=/r/mnt/swap bs=256k count=1 status=none
