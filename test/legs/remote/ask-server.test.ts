@@ -90,7 +90,8 @@ test('a label is not written after the caller has stopped waiting for it', async
     slow.close();
   });
   const limit = new AbortController();
-  const written = writeRemoteLabel(`nbd+unix:///b?socket=${socketPath}`, 'label', limit.signal);
+  const uri = `nbd+unix:///b?socket=${socketPath}`;
+  const written = writeRemoteLabel(uri, 'label', () => true, limit.signal);
   const [connection] = await once(slow, 'connection');
   const closed = once(connection.resume(), 'close');
   limit.abort();

@@ -111,7 +111,7 @@ test.each([
     reload: async (_load, loaded) => {
       await files.writeState(state);
       whileLoaded.push(isTrusted());
-      const resumed = { kind: 'resumed', state, logWritten } as const;
+      const resumed = { kind: 'resumed', state, logWritten, online: all } as const;
       await loaded(resumed);
       return resumed;
     },
