@@ -180,17 +180,21 @@ export class Run {
     this.#note(this.#bay.takeMessages());
     if (status.attention.status !== before) this.#note(`status: ${status.attention.status}`);
     const serving = findServing(this.#moment);
-    const isDisputed = status.uncomparedRegions > 0 || Boolean(status.mismatchedRegions);
-    this.#mayHold ||= isDisputed && serving.length < status.legs.length;
+    this.#noteDoubts(status, serving);
     this.#noteTimeout();
     if (serving.length > 0) this.#noteServing(serving);
     const isOutage = status.active && serving.length === 0;
     this.#outageAtMs = isOutage ? (this.#outageAtMs ?? this.#nowMs) : null;
     if (status.active) this.#unsealUsed(status);
-    // The first disk that returns serves, although it is in doubt.
-    if (serving.length === 0) for (const one of this.#needed) this.#admitForeign(one.strayed);
     checkMoment(this.#moment);
     this.#refuseEndlessWait();
+  }
+
+  #noteDoubts(status: MirrorStatus, serving: readonly Member[]): void {
+    const isDisputed = status.uncomparedRegions > 0 || Boolean(status.mismatchedRegions);
+    this.#mayHold ||= isDisputed && serving.length < status.legs.length;
+    // The first disk that returns serves, although it is in doubt.
+    if (serving.length === 0) for (const one of this.#needed) this.#admitForeign(one.strayed);
   }
 
   #unsealUsed({ legs }: MirrorStatus): void {
