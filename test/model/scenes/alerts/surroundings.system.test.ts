@@ -4,7 +4,15 @@ import { beforeEach, expect, test } from 'vitest';
 import { BOOT_MS } from '../../machine/kernel.ts';
 import { Inbox } from '../support/hooks.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
-import { bootNewMachine, MIB, pass, poll, scratchDirectory, stage } from '../support/stage.ts';
+import {
+  bootNewMachine,
+  fileAt,
+  MIB,
+  pass,
+  poll,
+  scratchDirectory,
+  stage,
+} from '../support/stage.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -23,6 +31,14 @@ beforeEach(async () => {
   bootNewMachine();
   mirror = await ModelMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
   inbox = await Inbox.of(mirror);
+});
+
+test('a clock that is right costs no writes', async () => {
+  await mirror.activate();
+  await pass(MINUTE_MS);
+  const file = fileAt(`${mirror.stateDir}/m.health`);
+  await pass(MINUTE_MS);
+  expect(fileAt(`${mirror.stateDir}/m.health`).ino).toBe(file.ino);
 });
 
 test('a boot in 1970 starts no check, and is reported only if the clock stays wrong', async () => {
