@@ -14,7 +14,7 @@ import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, statSync } fr
 import path from 'node:path';
 import { MirrorError } from '../core/errors.ts';
 import { MIRROR_NAME_PATTERN } from '../schema/definition.ts';
-import { reasonOf } from './file-errors.ts';
+import { reasonOf, writing } from './file-errors.ts';
 
 export interface StatePaths {
   readonly stateDir: string;
@@ -179,7 +179,8 @@ export function makeRuntimeDirectory({ runtimeDir }: StatePaths): void {
   makeDirectory(runtimeDir);
   refuseForeign(runtimeDir);
   // Another mirror may have opened its socket to others.
-  if ((statSync(runtimeDir).mode & 0o777) !== SEARCHABLE) chmodSync(runtimeDir, 0o700);
+  if ((statSync(runtimeDir).mode & 0o777) === SEARCHABLE) return;
+  writing(runtimeDir, 'protect', () => chmodSync(runtimeDir, 0o700));
 }
 
 const SEARCHABLE = 0o711;

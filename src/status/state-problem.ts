@@ -18,15 +18,21 @@ export function unwritableStateAttention(seen: ActiveObservation): ProblemText |
     return { status: `${message}; writes that a leg misses fail`, action: mend };
   // A mirror goes on without its log only after the state file has recorded that.
   const outcome = definition.onLogFailure === 'hold' ? 'wait' : 'fail';
-  const rescue = step(
-    'to rescue the data: ',
-    command`mirrorctl deactivate ${definition.name}`,
-    command`mirrorctl activate ${definition.name} --read-only --detach`,
-  );
+  // A deactivation that cannot write the log ends with 1, so no command is chained to it.
+  const rescue = [
+    step(
+      'to rescue the data, copy it now, or stop the mirror: ',
+      command`mirrorctl deactivate ${definition.name}`,
+    ),
+    step(
+      'and serve it read-only: ',
+      command`mirrorctl activate ${definition.name} --read-only --detach`,
+    ),
+  ];
   return {
     headline: `Writes ${outcome}: state disk ${isReadOnly ? 'read-only' : 'unwritable'}`,
     status: `${message}; the log cannot be written either, so all writes ${outcome}, but reads work`,
-    action: isReadOnly ? [...mend, rescue] : mend,
+    action: isReadOnly ? [...mend, ...rescue] : mend,
     ...(isReadOnly && { step: 'repair the file system of the state directory' }),
   };
 }

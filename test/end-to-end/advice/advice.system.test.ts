@@ -137,7 +137,7 @@ function makeStateReadOnly(): void {
   };
   execFileSync('mount', ['--bind', '--read-only', stateDir, stateDir]);
   onTestFinished(undo);
-  admin.work.set(/^(free space in .*, or )?make .*writable/, undo);
+  admin.work.set(/^(free space in .*, or )?make .*writable|^repair the file system/, undo);
 }
 
 async function serveLegs(...flags: string[]): Promise<ServedLeg[]> {
