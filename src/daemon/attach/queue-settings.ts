@@ -63,7 +63,8 @@ export class ResendRules {
     if (completed !== this.#completed || isStalled) this.#busyAtMs = nowMs;
     this.#completed = completed;
     const isIdle = nowMs - this.#busyAtMs >= IDLE_MS;
-    if (isIdle === this.#isIdle) return null;
+    // A write that is held would keep the setting, and with it all reads, waiting.
+    if (isIdle === this.#isIdle || inFlight > 0) return null;
     this.#isIdle = isIdle;
     return isIdle ? DEFAULT_RESEND : QUICK_RESEND;
   }

@@ -20,6 +20,7 @@ test('a request that wakes the disks has the long time-out, and later ones the s
   expect(rules.observe({ completed: 6, inFlight: 0 }, 118_000)).toBeNull();
   expect(rules.observe({ completed: 6, inFlight: 0 }, 119_000)).toEqual({ io_timeout: '30000' });
   expect(rules.observe({ completed: 6, inFlight: 3 }, 500_000)).toBeNull();
+  expect(rules.observe({ completed: 7, inFlight: 1 }, 500_500)).toBeNull();
   expect(rules.observe({ completed: 7, inFlight: 0 }, 501_000)).toEqual(QUICK_RESEND);
   expect(rules.observe({ completed: 8, inFlight: 0 }, 502_000)).toBeNull();
 });
