@@ -5,7 +5,7 @@ import { type ByteRange, type ByteRanges, between, bytesIn, endOf } from '../cor
 import { attempt, MirrorError } from '../core/errors.ts';
 import { formatLocalTime, parseMoment } from '../io/local-time.ts';
 import { pageAlignedBuffer } from '../io/syscalls/file-calls.ts';
-import { withBelievableTimes } from '../schema/clock.ts';
+import { isBeforeRelease, withBelievableTimes } from '../schema/clock.ts';
 import type { BackupDirectory } from './backup-directory.ts';
 import { type Backup, nameOf, timeOf, type UsableBackup } from './backup-series.ts';
 import { readBreak } from './broken-line.ts';
@@ -49,19 +49,31 @@ export function chooseBackup(
   now: Date,
 ): ChosenBackup {
   const newest = directory.find(null);
-  const backup = at === null ? newest : findAt(directory, at, now);
+  const { backup, passed }: FoundBackup =
+    at === null ? { backup: newest } : findAt(directory, at, now);
   if (backup.fault !== null) throw damaged(directory, backup, backup.fault);
   const madeAt = new Date(msOf(backup));
   const title = `${nameOf(backup)} (${formatLocalTime(madeAt)} local time)`;
   const sums = NewSums.completing(backup.image.sums);
   const lineBreak = at === null ? readBreak(directory) : null;
   const warnings = lineBreak === null ? [] : [`${lineBreak}; --at chooses that backup`];
+  if (passed !== undefined) {
+    warnings.push(
+      `${nameOf(passed)} was made later, but a clock was wrong, so its time is not believed; --at with its name chooses it`,
+    );
+  }
   return { directory, backup, isPartial, madeAt, title, warnings, sums };
 }
 
-function findAt({ backups, path }: BackupDirectory, at: string, now: Date): Backup {
+interface FoundBackup {
+  readonly backup: Backup;
+  /** The last one that was made later, and would have been chosen if its time could be believed. */
+  readonly passed?: Backup | undefined;
+}
+
+function findAt({ backups, path }: BackupDirectory, at: string, now: Date): FoundBackup {
   const named = backups.find((backup) => nameOf(backup) === nameOf({ file: at }));
-  if (named !== undefined) return named;
+  if (named !== undefined) return { backup: named };
   const unknown = (lack: string): MirrorError =>
     new MirrorError('BACKUP_UNKNOWN', `no backup in ${path} ${lack}`, { path }, [
       step('to see the names: ', command`mirrorctl backup list ${path}`),
@@ -74,10 +86,10 @@ function findAt({ backups, path }: BackupDirectory, at: string, now: Date): Back
     const { reason } = latest.error.facts;
     throw unknown(`has the name ${at}, and it is no time such as ${examples}: ${reason}`);
   }
-  const found = withBelievableTimes(backups, msOf, now.getTime()).findLast(
-    (backup) => msOf(backup) <= latest.value.getTime(),
-  );
-  if (found !== undefined) return found;
+  const isInTime = (backup: Backup): boolean => msOf(backup) <= latest.value.getTime();
+  const found = withBelievableTimes(backups, msOf, now.getTime()).findLast(isInTime);
+  const last = backups.findLast((backup) => isInTime(backup) && !isBeforeRelease(msOf(backup)));
+  if (found !== undefined) return { backup: found, passed: last === found ? undefined : last };
   throw unknown(`was made until ${formatLocalTime(latest.value)} local time`);
 }
 

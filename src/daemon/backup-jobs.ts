@@ -199,7 +199,11 @@ export class BackupJobs {
       command`mirrorctl activate ${name} --detach`,
     );
     const message = `${moved} is gone, as after an upgrade, so no job can be started until the mirror is restarted`;
-    return failed(task, directory, message, [restart]);
+    // The units of an installation with npm name the Node.js of that time.
+    const reinstall = step('run install-units again, then: ', command`systemctl daemon-reload`);
+    const { MIRRORCTL_NODE, INVOCATION_ID } = process.env;
+    const isInUnit = Boolean(MIRRORCTL_NODE && INVOCATION_ID);
+    return failed(task, directory, message, isInUnit ? [reinstall, restart] : [restart]);
   }
 
   #start(task: ScheduledJob['task'], directory: string): HookProcess {

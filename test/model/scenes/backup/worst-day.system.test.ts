@@ -1,7 +1,7 @@
 /** With legs gone, the advice of `status` ends with the data of the last backup. */
 import { beforeEach, expect, test } from 'vitest';
 import { BackedUpMirror, flipByte } from '../support/backed-up-mirror.ts';
-import { bootNewMachine, fs, MIB, poll } from '../support/stage.ts';
+import { bootNewMachine, fs, MIB, poll, stage } from '../support/stage.ts';
 
 beforeEach(bootNewMachine);
 
@@ -46,6 +46,18 @@ async function followAdvice(m, old, legs = LEGS) {
 }
 
 const failLeg = (m) => m.do('leg fail m 1').then(() => m.write(MIB / 2));
+
+test('--at names a backup that it passes over because a clock was ahead before', async () => {
+  const m = await BackedUpMirror.start();
+  for (const days of [0, 16, 1]) {
+    stage.machine.kernel.scheduler.clockErrorMs = days * 86_400_000;
+    await m.write(0);
+    await m.backUp();
+  }
+  stage.machine.kernel.scheduler.clockErrorMs = 20 * 86_400_000;
+  const { stderr } = await m.run('backup restore backups image --at 2027-01-10');
+  expect(stderr).toMatch(/20270105T\w+ was made later, but a clock was wrong/);
+});
 
 test('deleted legs and log: each refusal leads to the backup, and the settings stay', async () => {
   const { m, old } = await backedUp(['--checksums']);
