@@ -496,12 +496,12 @@ export function plannedCopyAttention(seen: InactiveObservation): ProblemText | n
     };
   }
   const choice = describeChoice(plan.value, Boolean(seen.checksums?.hintedBytes));
-  const copied = choice
-    ? `only what differs in ${amount}, and ${choice}`
-    : `${amount} from ${sourcePath}`;
+  const next = choice
+    ? `${amount} were in use at the crash; the next activation compares them, and ${choice}`
+    : `the next activation copies ${amount} from ${sourcePath}: ${reason}`;
   return {
     headline: hasCrashed(seen) ? CRASHED : undefined,
-    status: `the next activation copies ${copied}: ${reason}`,
+    status: next,
     action: [step('', command`mirrorctl activate ${definition.name} --detach`)],
   };
 }
@@ -528,9 +528,9 @@ export function healedAttention({ definition, engine }: ActiveObservation): Prob
   const count = counts[index] ?? 0;
   if (count === 0) return null;
   if (counts.length > 1 && !counts.includes(0)) {
-    const total = formatCount(counts.reduce((sum, one) => sum + one));
+    const each = counts.map((one, leg) => `${formatCount(one)} on ${definition.legs[leg]?.path}`);
     return {
-      status: `all legs had wrong data, in ${total} blocks, so the cause is probably not a disk; all of that damage is repaired`,
+      status: `all legs had wrong blocks (${each.join(', ')}), so the cause may not be a disk; all of that damage is repaired`,
       action: [step(CHECK_SHARED_PARTS)],
       headline: 'All legs had damage, now repaired',
     };

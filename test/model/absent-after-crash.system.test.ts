@@ -192,9 +192,9 @@ test('a leg that was away stays after its replacement only if a block has failed
 
 test('after a crash, status counts the tentative sums, and says that the legs are compared', async () => {
   const status = await run(`${ROTTEN}; status m`);
-  expect(status).toContain('copies only what differs');
+  expect(status).toContain('the next activation compares them');
   expect(status).toMatch(/checksums cover 100.*confirm/);
-  expect(await run(`${ROTTEN}; leave b; status m`)).not.toContain('what differs');
+  expect(await run(`${ROTTEN}; leave b; status m`)).not.toContain('compares them');
 });
 
 test('the other regions of that leg are recovered, and leg clear asks for the rest', async () => {

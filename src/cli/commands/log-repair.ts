@@ -47,6 +47,7 @@ export const command: Command = {
   ],
   notes: [
     'Only marks regions dirty, unless --set-clean is given: a region marked needlessly costs a copy, a region wrongly set clean loses data.',
+    'A change of the log discards the checksums of its mirror, for good. If they can tell which leg is right, run check NAME --repair instead.',
     'The old log is first saved to a backup file in the current directory. The command that undoes the repair is printed.',
   ],
 

@@ -152,8 +152,8 @@ function describeSubject(
 }
 
 function isAllClean({ excerpt, facts }: LogInput): boolean {
-  const { cleanBits } = examine(excerpt, facts);
-  return cleanBits !== null && cleanBits.count() === cleanBits.regionCount;
+  const { cleanBits, state } = examine(excerpt, facts);
+  return state !== 'foreign' && cleanBits !== null && cleanBits.count() === cleanBits.regionCount;
 }
 
 /** The legs of md arrays are not compared: md has its own check. */

@@ -246,7 +246,11 @@ function reportLines({ path: file, steps, changedBytes, backup, undo, dryRun }: 
   if (steps.length === 0) return [`${file}: nothing to change`];
   if (changedBytes === 0) return [...planLines(steps), `${file}: already up to date`];
   if (dryRun) return [...planLines(steps), `${file}: ${changedBytes} bytes would be written`];
-  return [`${file}: ${changedBytes} bytes written`, `backup: ${backup}`, `undo: ${undo}`];
+  return [
+    `${file}: ${changedBytes} bytes written, where it differed`,
+    `backup: ${backup}`,
+    `undo: ${undo}`,
+  ];
 }
 
 /** For the dashboard. */

@@ -231,7 +231,7 @@ function formatResult(outcome: Outcome): string {
   if ('spare' in change)
     return `spare ${formatPlace(change.spare)} ${verb} ${formatSpareChange(outcome)}`;
   if (change.change === 'failLeg') {
-    return `leg ${change.leg.path} ${verb} offline until leg clear; it is ${formatOfflineCopy(outcome, change.leg)}`;
+    return `leg ${change.leg.path} ${verb} offline, and stays so until you run leg clear; it is ${formatOfflineCopy(outcome, change.leg)}`;
   }
   if (change.change === 'moveLeg') return formatMove(change, plan, isActive, dryRun);
   if (change.change === 'clearLeg') {

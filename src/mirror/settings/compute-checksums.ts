@@ -25,7 +25,7 @@ export async function computeChecksums(
     const ordered = attempt(() => orderCheck(mirror, definition));
     if (ordered.ok && ordered.value) return [`after the next activation, a check ${computes}`];
   } else if ((await startCheck(mirror).catch(expected)) === true) {
-    return [`a check ${computes}; to watch it: mirrorctl check ${name}`];
+    return [`a check has started, which ${computes}; to watch it: mirrorctl check ${name}`];
   }
   return [`a complete check of the active mirror ${computes}: mirrorctl check ${name}`];
 }

@@ -11,7 +11,7 @@ import { ChartArea, type PanelProps, ProgressBar } from './panel.tsx';
 
 type StateText = readonly [text: string, meaning: Meaning];
 
-const NO_LEG = 'waits until the leg works or is replaced; a lists actions';
+const NO_LEG = 'waits until the leg works or is replaced; [a] actions';
 const SCALE_MIN = 1024 * 1024;
 const TEXT_LINES = 4;
 /** Position of the slider in its panel, with the frame. */
@@ -76,7 +76,7 @@ function stateText(status: MirrorStatus): StateText {
   return (
     checkText(status) ??
     (isIncomplete
-      ? ['waits for an offline leg; a lists actions', 'warning']
+      ? ['waits for an offline leg; [a] actions', 'warning']
       : ['nothing to copy', 'good'])
   );
 }

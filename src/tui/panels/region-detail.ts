@@ -35,10 +35,10 @@ const NEXT_STEPS: Readonly<Record<RegionAppearance, string>> = {
   writing: 'cleared after some seconds without writes',
   nosync: 'will be copied',
   recovering: 'delayed writes continue after the copy',
-  legOffline: 'copied when the leg works again; a lists actions',
-  mismatch: 'select the correct leg; a lists actions',
+  legOffline: 'copied when the leg works again; [a] actions',
+  mismatch: 'select the correct leg; [a] actions',
   healed: 'nothing; its wrong blocks were rewritten',
-  damaged: 'repair it; a lists actions',
+  damaged: 'repair it; [a] actions',
 };
 
 export function appearanceOf(regionMap: RegionMap, region: number): RegionAppearance {

@@ -60,7 +60,7 @@ describe('a leg that is taken offline', () => {
     await mirror.activate();
     const end = await writeInTurn(8);
     expect(await mirror.do('leg', 'fail', 'm', '1')).toMatch(
-      /is offline .* a copy of this moment$/,
+      /is offline, .* a copy of this moment$/,
     );
     await end();
     const copy = readFileSync(legs[1]);

@@ -30,7 +30,7 @@ test.each<[string, string, Partial<MirrorStatus>]>([
     { activity: 'recovering', recovery: { ...recovery, bytesPerSecond: 0 } },
   ],
   ['recovery is paused', 'paused; p resumes', { activity: 'paused', recovery }],
-  ['only offline legs are out of sync', 'waits for an offline leg; a lists actions', { recovery }],
+  ['only offline legs are out of sync', 'waits for an offline leg; [a] actions', { recovery }],
 ])('if %s, the panel shows: %s', (_, text, status) => {
   expect(linesFor(status)[1]).toBe(text);
 });
