@@ -250,7 +250,7 @@ testUnless(noMachine ?? noEtcd)(
     expect(said).toContain('WRITTEN\n');
     expect(said).toContain('OK, not active\n');
     expect(said).toMatch(
-      / 64 clean\n +hooks: none\n +note: all legs of m have room .*\nDETACHED\n/,
+      / 64 clean\n +protect: .*\n +hooks: none\n +note: all legs of m have room .*\nDETACHED\n/,
     );
     const afterSource = said.slice(said.indexOf('DETACHED'));
     expect(afterSource).toContain('REFUSED\n');

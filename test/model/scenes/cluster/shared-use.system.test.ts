@@ -97,7 +97,7 @@ test('a machine without a daemon observes and controls all others', async () => 
   const { b, first, second, observer, load } = await shareMirror('--io-timeout', '30');
   await load.round();
   expect(await observer.do('status', 'm')).toMatch(
-    /active on other machines.*nodes: [^;]+; [^;]+$/s,
+    /active on other machines.*nodes: [^;\n]+; [^;\n]+\n/s,
   );
   expect((await second.status()).nodes).toMatchObject([{ local: false }, { local: true }]);
   await poll(() => observer.do('why', 'm', '1')).toMatch(/marked by \S+, \S+/);

@@ -50,7 +50,7 @@ test.each<[string, () => void]>([
   const { exitCode, stderr } = await mirror.run('activate', 'm', '--detach');
   expect([exitCode, stderr]).toEqual([
     78,
-    expect.stringContaining('[REGISTRY_INVALID]; to copy everything from one leg'),
+    expect.stringMatching(/\[REGISTRY_INVALID\];.* to copy everything from one leg/),
   ]);
   expect(fs.readFileSync(mirror.logFile)).toEqual(before);
   expect(await plan('--source', '0')).toContain('8 of 8 regions (4 MiB)');
