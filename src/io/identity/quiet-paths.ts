@@ -30,6 +30,7 @@ function followLinks(place: string, mounts: readonly Mount[], linksLeft = LINKS_
     const start = path.join('/', ...parts.slice(0, count));
     if (mayHang(mountOf(start, mounts))) break;
     const link = readLink(start);
+    if (link === null && !existsSync(start)) break;
     if (link === null) continue;
     const target = path.resolve(path.dirname(start), link, ...parts.slice(count));
     return followLinks(target, mounts, linksLeft - 1);
