@@ -48,6 +48,10 @@ test.each(
     'checksums do not let an outdated disk pass for the one whose enclosure it has':
       'bare-usb 2 --checksums; write 0+4k; unplug a; sleep 2; flush; unplug b; sleep 3; ' +
       'deactivate m; swap a b; mend 0',
+    'a USB disk without a label goes on after a loose cable, while an equal one is away':
+      'bare-usb 2; sleep 3; unplug b; sleep 4; unplug a; plug a; write 0+8k; sleep 3; flush; mend 0',
+    'a server takes back a visited disk without a serial number, so that the status can name it':
+      'nameless-served 2; unplug a; sleep 3; visit a 60k+4k; mend 1',
     'the advice names no leg of which it is unknown which disk it is':
       'bare-usb 2; unplug b; sleep 3; visit b 4k+4k; unplug a; swap b a; mend 1',
   }),

@@ -15,6 +15,7 @@ import {
   judgeLeg,
   type KnownLeg,
   type KnownMirror,
+  type LegJudgement,
 } from './judge-leg.ts';
 import { claimOf, mayServe, type Service } from './may-serve.ts';
 
@@ -89,7 +90,12 @@ export function judgeServedReturn(
   const continuity = continuityOf(serviceOf({ known, found, verdict }));
   if (continuity !== 'unknown') return continuity;
   if (verdict.isDoubtful === true) return hasItsNumber || found.label !== null ? 'unknown' : null;
-  return hasItsNumber && verdict.kind !== 'foreign' ? 'changed' : null;
+  return isChangedDisk(known, verdict, hasItsNumber) ? 'changed' : null;
+}
+
+/** Without a number, only the label speaks for a disk. Its mirror then shows both versions. */
+function isChangedDisk(known: KnownLeg, { kind }: LegJudgement, hasItsNumber: boolean): boolean {
+  return hasItsNumber ? kind !== 'foreign' : kind === 'diverged' && isWeakIdentity(known.identity);
 }
 
 /** What a mirror would have recorded of the disk, if `label` is one that the server has passed on. */

@@ -16,7 +16,7 @@
 import type { ByteRange } from '../../core/byte-ranges.ts';
 import { DISK_DOUBT_EVERY_MS, DISK_DOUBT_MS } from '../../core/time-limits.ts';
 import { byteOffset, type LegIndex } from '../../core/units.ts';
-import { UNKNOWN_HEAD, withFlag, withHead } from '../../schema/stamp-notes.ts';
+import { hasFlag, UNKNOWN_HEAD, withFlag, withHead } from '../../schema/stamp-notes.ts';
 import type { Backend, Done, FlushOperation, IoError, LogWrite, Operation } from '../backend.ts';
 import type { CopyAccess } from '../copy/copy-access.ts';
 import { goneError, isGone } from '../identity/disk.ts';
@@ -392,6 +392,8 @@ export class RemovableDisk {
   }
 
   #adoptWritesOf(other: RemovableDisk): void {
+    // A disk that was given up has dropped its writes, so only its departure says whether it had any.
+    if (other.state === 'given-up' && !hasFlag(other.departure?.stamp ?? null, 'unflushed')) return;
     if (other.lacks !== 'nothing') this.#writes.skip();
     const waiting = other.#waiting.map(({ operation }) => operation).filter(isWrite);
     for (const write of [...other.#writes.repetitions(this.place.leg), ...waiting]) {

@@ -32,7 +32,7 @@ export interface Member {
   unwatchedAtMs: number;
   /** Where another computer has written, and the mirror may only suspect that. A repair needs no question. */
   strayed: ByteRange | null;
-  /** It is in another enclosure than when the mirror last used it. */
+  /** It has another identity than when the mirror last used it, as in another enclosure. */
   isMoved: boolean;
   /** Where another computer has written, until the administrator agrees to overwrite that. */
   visited: ByteRange | null;

@@ -113,8 +113,8 @@ export function isUsable(bay: Bay, member: Member): boolean {
   const { label, isOut, isMoved, sealedAtMs } = member;
   const { serial, bus, isBare } = bay.layout;
   const isGuess = isMoved || (bus === 'usb' && isBare);
-  const isKnown =
-    bay.isHeld(label) || (!isGuess && (serial !== null || Number.isFinite(sealedAtMs)));
+  const isInUse = bay.isHeld(label) && !(isMoved && bay.isServed);
+  const isKnown = isInUse || (!isGuess && (serial !== null || Number.isFinite(sealedAtMs)));
   return bay.works(label) && !isOut && isUntouched(member) && isKnown;
 }
 

@@ -327,10 +327,18 @@ export class Run {
       const isSettled = this.#nowMs >= member.changedAtMs + NOTICE_MS;
       if (isFlushed && isServing && isSettled) member.sealedAtMs = member.missedAtMs;
     }
-    // It may have writes of an earlier daemon in its cache, and any disk that returns may be this one.
-    const isUnflushed = member !== undefined && this.#nowMs < member.changedAtMs + FIRST_FLUSH_MS;
-    this.#ledger.hasTimedOut ||= isUnflushed && bay.layout === LAYOUTS['bare-usb'];
+    if (member !== undefined) this.#noteWeakIdentity(member);
     bay.unplug(label, how);
+  }
+
+  /** For a disk that is about to be unplugged. */
+  #noteWeakIdentity(member: Member): void {
+    const { isServed, layout } = this.#bay;
+    // Only its server sees it leave, and the mirror cannot tell it from a clone afterwards.
+    if (isServed && layout.serial === null && !this.#status.active) member.isMoved = true;
+    // It may have writes of an earlier daemon in its cache, and any disk that returns may be this one.
+    const isUnflushed = this.#nowMs < member.changedAtMs + FIRST_FLUSH_MS;
+    this.#ledger.hasTimedOut ||= isUnflushed && layout === LAYOUTS['bare-usb'];
   }
 
   /** A write may be on its way to a disk whose departure the mirror has not recorded yet. */
