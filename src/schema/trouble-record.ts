@@ -37,9 +37,16 @@ export type Incident = ValueOf<typeof incident>;
 export const isOutdatedSum = ({ kind, path }: Incident): boolean =>
   kind === 'checksums' && path === null;
 
-/** A disk, or the way to it, has failed to return the right data. */
-export const isDiskError = ({ kind }: Incident): boolean =>
-  kind === 'sectors' || kind === 'checksums' || kind === 'vote';
+/** A disk, or the way to it, has failed to return the right data. That ends with its replacement. */
+export function findDiskErrors(
+  incidents: readonly Incident[],
+  legs: readonly { readonly path: string }[],
+): Incident[] {
+  return incidents.filter(({ kind, path }) => {
+    const isOfMirror = !path || legs.some((leg) => leg.path === path);
+    return isOfMirror && (kind === 'sectors' || kind === 'checksums' || kind === 'vote');
+  });
+}
 
 const storedIncident = object({
   ...INCIDENT,

@@ -12,7 +12,7 @@ import {
   STATUS_SCHEMA,
   type StatusDocument,
 } from '../../schema/status/mirror-status.ts';
-import { isDiskError } from '../../schema/trouble-record.ts';
+import { findDiskErrors } from '../../schema/trouble-record.ts';
 import { listMirrors, readDefinition } from '../../state-dir/definition-file.ts';
 import { type StatePaths, SYSTEM_PATHS } from '../../state-dir/paths.ts';
 import { mirrorsOnDisks } from '../args/find-leg.ts';
@@ -209,9 +209,11 @@ function passesCheck({
   waiting,
   attached,
   incidents,
+  legs,
 }: ObservedStatus): boolean {
+  const hasDiskErrors = findDiskErrors(incidents, legs).length > 0;
   const isServed = waiting === null ? active || !shouldBeActive : waiting.kind === 'machine';
-  return health === 'ok' && isServed && attached?.stale !== true && !incidents.some(isDiskError);
+  return health === 'ok' && isServed && attached?.stale !== true && !hasDiskErrors;
 }
 
 /** A monitor that runs as another user than root finds no mirrors, which must not pass as healthy. */

@@ -24,7 +24,7 @@ import {
   type ObservedStatus,
   type UnknownKey,
 } from '../../schema/status/mirror-status.ts';
-import { isDiskError } from '../../schema/trouble-record.ts';
+import { findDiskErrors } from '../../schema/trouble-record.ts';
 import { findWeakness } from '../../status/redundancy.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -157,7 +157,7 @@ function incidentMetric(mirrors: readonly MirrorStatus[]): Metric {
   return metricsOf(mirrors)(
     'disk_incidents',
     'Incidents of bad sectors or wrong data that are not acknowledged',
-    ({ incidents }) => incidents.filter(isDiskError).length,
+    ({ incidents, legs }) => findDiskErrors(incidents, legs).length,
   );
 }
 

@@ -92,6 +92,14 @@ test('a read that is wrong only once fails the check, and is an alert', async ()
   expect(await inbox.until(1)).toMatch(/^ok .*wrong only once.*memory, cables/);
 });
 
+test('the errors of a disk no longer fail the monitors once it is replaced', async () => {
+  const { mirror, legs } = await summedMirror(2);
+  damage(legs[0], BLOCK);
+  await mirror.run('check', 'm');
+  await mirror.do('leg', 'replace', 'm', '0', 'new.img');
+  await poll(() => mirror.run('status', '--check')).toMatchObject({ exitCode: 0 });
+});
+
 test('damage on all legs blames no disk', async () => {
   const { mirror, legs } = await summedMirror(2);
   for (const [index, leg] of legs.entries()) damage(leg, index * BLOCK);
