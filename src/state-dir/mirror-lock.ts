@@ -12,7 +12,7 @@
  * `activate --detach` locks the mirror and passes the lock to the daemon.
  *
  * If the state directory is on a file system that has turned read-only, an activation locks
- * RUNTIME_DIR/NAME.lock instead, so that the data can be read. Whoever has one of the two locks then
+ * RUNTIME_DIR/NAME.lock instead, so that the data can be read. A process with one of the two locks then
  * tests the other.
  */
 

@@ -78,7 +78,7 @@ test('the wallboard and a screen reader have the checksum errors of a leg', () =
   expect(spoken).toContain('Checksums cover 75 percent.');
 });
 
-test('at 80 columns, the title of a large mirror has room for what a crash costs', async () => {
+test('at 80 columns, the title of a large mirror shows what a crash costs', async () => {
   const status = { ...DAMAGED, sizeBytes: 12_288 * REGION, keptRegions: 2 ** 30 / REGION };
   const terminal = new DashboardOnTerminal(new ScriptedEngine(12_288, status), 80, 24);
   await terminal.until(/per cell.* a crash resyncs 1 GiB/);

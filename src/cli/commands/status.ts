@@ -135,7 +135,7 @@ export const command: Command = {
   },
 };
 
-/** They follow the status, which must not wait for a leg. A screen takes as many as it has room for. */
+/** They follow the status, which must not wait for a leg. A screen shows as many as fit. */
 async function printFindings(
   environment: Environment,
   paths: StatePaths,

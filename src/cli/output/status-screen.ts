@@ -207,7 +207,7 @@ const onlyRecovers = ({ verdict, recovery, advice }: ObservedStatus): boolean =>
   recovery.active &&
   advice.length === 0;
 
-/** What the verdict has no room for. */
+/** The details that the verdict leaves out. */
 function detailsOf(status: ObservedStatus): string[] {
   const { attention, verdict, legs, waiting } = status;
   const faults = legs.flatMap(({ fault }) => fault ?? []);

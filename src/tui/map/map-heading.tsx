@@ -108,7 +108,7 @@ function formatCoverage({ watch }: Dashboard, end: string, width: number): strin
 /** ` a crash resyncs 1023.9 MiB `, and the dashes and blanks of the title. */
 const CRASH_COLUMNS = 34;
 
-/** The size, and then the hint, make room for what a crash would resync. */
+/** The size, and then the hint, give way to what a crash would resync. */
 function fitWindow(dashboard: Dashboard): string {
   const { watch, layout, map } = dashboard;
   const { status } = watch.snapshot;

@@ -86,7 +86,7 @@ test('a repair takes the place of the check that computes the checksums', async 
   await mirror.run('check', 'm');
   await mirror.do('deactivate', 'm', '--yes');
   await mirror.do('set', 'm', 'checksums=on');
-  // On a mirror of this size, the check would end at once.
+  // On a mirror of this size, the check would end immediately.
   const file = `${mirror.stateDir}/m.check`;
   const ordered = JSON.parse(fs.readFileSync(file, 'utf8'));
   fs.writeFileSync(file, JSON.stringify({ ...ordered, throttle: { bytesPerSecond: 16_384 } }));
