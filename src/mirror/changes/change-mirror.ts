@@ -242,7 +242,6 @@ async function prepareResize(
   return { ...planned, plan: withSpares(planned.plan), missingProtection, apply, close };
 }
 
-/** `newFile`: see `ChangeRequest`. */
 async function presentDefinition(mirror: MirrorAccess): Promise<MirrorDefinition> {
   const store = await mirror.store();
   // A daemon follows its disks itself.
@@ -250,6 +249,7 @@ async function presentDefinition(mirror: MirrorAccess): Promise<MirrorDefinition
   return await (followed ?? store.readDefinition());
 }
 
+/** `newFile`: see `ChangeRequest`. */
 async function prepareInStore(
   mirror: MirrorAccess,
   named: NamedChange,
