@@ -12,6 +12,7 @@ import {
   backingFileOf,
   blockNumberIn,
   type DeviceIdentity,
+  fileSystemBelow,
   pathOfDescriptor,
   readSysfs,
   statOf,
@@ -175,7 +176,7 @@ function describeSpace(file: fs.Stats, { blocks, bavail, bsize }: fs.StatsFs): F
  * only this distinguishes it from one that hangs.
  */
 export interface DiskProgress {
-  /** False for a file or a loop device, whose flush may also wait for a file system. */
+  /** False if the data ends in a file system whose writes the kernel does not count, such as btrfs or NFS. */
   readonly showsAllWork: boolean;
   /** Returns a number that changes when a write completes; 0: the kernel does not count. */
   read(): number;
@@ -193,13 +194,20 @@ export function diskProgressOf({
 }: {
   readonly identity: DeviceIdentity;
 }): DiskProgress | null {
-  const [, kind, number] = /^(block|file) (\d+:\d+)/.exec(identity.id) ?? [];
+  const [, number] = /^(?:block|file) (\d+:\d+)/.exec(identity.id) ?? [];
   if (number === undefined) return null;
+  // The flush of a loop device goes on in the file system of its backing file.
+  const below = fileSystemBelow(identity) ?? number;
+  const devices = [...new Set([number, below])];
   return {
-    showsAllWork: kind === 'block' && backingFileOf(number) === null,
-    read: () => {
-      const counters = readSysfs(`/sys/dev/block/${number}/stat`)?.split(/\s+/);
-      return Number(counters?.[WRITE_TICKS_FIELD] ?? 0);
+    get showsAllWork() {
+      return readWriteTicks(below) > 0;
     },
+    read: () => devices.reduce((sum, device) => sum + readWriteTicks(device), 0),
   };
+}
+
+function readWriteTicks(number: string): number {
+  const counters = readSysfs(`/sys/dev/block/${number}/stat`)?.split(/\s+/);
+  return Number(counters?.[WRITE_TICKS_FIELD] ?? 0);
 }

@@ -111,8 +111,9 @@ const legReport = object({
   fileSpace: withDefault(nullable(fileSpace), null),
   /** Null: the leg is a file, its disk does not tell, or the server is older than this key. */
   disk: withDefault(nullable(diskName), null),
-  /** See `DiskProgress.read`. */
+  /** These two are `read` and `showsAllWork` of `DiskProgress`. */
   diskCount: withDefault(count, 0),
+  diskShowsAllWork: withDefault(flag, false),
   /** Of the machine of the server; null: the server is older than this key. */
   bootId: withDefault(nullable(text), null),
   found: foundLeg,

@@ -7,6 +7,7 @@
 
 import { performance } from 'node:perf_hooks';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { IO_TICK_MS_MAX } from '../../core/time-limits.ts';
 import type { ByteCount, ByteOffset, LegIndex } from '../../core/units.ts';
 import type { Backend, Done, Operation } from '../../io/backend.ts';
 import { type LegTraits, localTraits } from '../../io/copy/copy-access.ts';
@@ -45,13 +46,15 @@ export function traitsOfLegs(
 }
 
 const ASK_EVERY_MS = 500;
+/** An older answer belongs to an earlier wait, so its difference from the next one is no progress. */
+const ANSWER_AGE_MS_MAX = 2 * IO_TICK_MS_MAX;
 
 /**
  * The progress of the disk behind `leg serve`, which reports its count. The server is asked only while
  * a long operation waits, and each call returns the answer to an earlier question.
  */
 export class RemoteProgress implements DiskProgress {
-  readonly showsAllWork = false;
+  showsAllWork = false;
   readonly #uri: string;
   #count = 0;
   /** Infinity while a question is not answered. */
@@ -62,14 +65,19 @@ export class RemoteProgress implements DiskProgress {
   }
 
   read(): number {
-    if (performance.now() >= this.#askAt) void this.#ask();
+    const now = performance.now();
+    if (now > this.#askAt + ANSWER_AGE_MS_MAX) this.#count = 0;
+    if (now >= this.#askAt) void this.#ask();
     return this.#count;
   }
 
   async #ask(): Promise<void> {
     this.#askAt = Infinity;
     const answer = await readRemoteLeg(this.#uri).catch(expected);
-    if (!(answer instanceof MirrorError)) this.#count = answer.report?.diskCount ?? 0;
+    if (!(answer instanceof MirrorError)) {
+      this.#count = answer.report?.diskCount ?? 0;
+      this.showsAllWork = answer.report?.diskShowsAllWork ?? false;
+    }
     this.#askAt = performance.now() + ASK_EVERY_MS;
   }
 }

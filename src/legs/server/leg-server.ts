@@ -414,6 +414,7 @@ export class LegServer {
         ? readContent(path, this.#range)
         : { kind: 'undetermined', reason: `in use by ${owner}` };
     const { id, life } = this.#state;
+    const progress = diskProgressOf(this.#device);
     return {
       life,
       data: id,
@@ -428,7 +429,8 @@ export class LegServer {
       space: this.#device.space ?? null,
       fileSpace: readFileSpace(this.#device.fd),
       disk: nameOfDisk(this.#device),
-      diskCount: diskProgressOf(this.#device)?.read() ?? 0,
+      diskCount: progress?.read() ?? 0,
+      diskShowsAllWork: progress?.showsAllWork ?? false,
       bootId: this.#state.bootId,
       found,
       finding: this.#watch.finding,

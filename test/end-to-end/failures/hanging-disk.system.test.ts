@@ -14,7 +14,8 @@ import {
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { stopProcess } from '../../stop-process.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
-import { KIB, MIB, makeFile, ScratchMirror } from '../support/scratch-mirror.ts';
+import { KIB, MIB, MIRRORCTL, makeFile, ScratchMirror } from '../support/scratch-mirror.ts';
+import { ServedLeg } from '../support/served-leg.ts';
 
 const noDisk =
   noLoopDevices ??
@@ -113,6 +114,35 @@ for (const io of ['auto', 'fs']) {
       execFileSync('fsfreeze', ['--freeze', directory]);
       onTestFinished(() => void execFileSync('fsfreeze', ['--unfreeze', directory]));
       await client.write(0, Buffer.alloc(4 * KIB, 7));
+      expect((await mirror.status()).legs.map(({ letter }) => letter)).toEqual(['A', 'D']);
+    },
+  );
+}
+
+for (const place of ['here', 'behind leg serve']) {
+  testUnless(noFreezing)(
+    `a disk ${place} whose flush hangs costs only its time limit`,
+    async () => {
+      const mirror = new ScratchMirror(scratchDirectory(), []);
+      const directory = mountInside(
+        makeFile(`${mirror.directory}/outer`, 32 * MIB, 'zero'),
+        'ext4',
+      );
+      const disk = attachLoop(makeFile(path.join(directory, 'disk'), 9 * MIB, 'zero'));
+      // The kernel counts in milliseconds, and a count of 0 proves nothing.
+      execFileSync('sync', ['--file-system', directory]);
+      const serve = [MIRRORCTL, 'leg', 'serve', disk];
+      const leg =
+        place === 'here' ? disk : (await new ServedLeg(`${mirror.directory}/b`, serve).start()).uri;
+      await mirror.do('create', 'm', 'a.img', leg, '--size', '8M', '--nosync', '--plain', '--yes');
+      const client = await mirror.serve([], '--io-timeout', '6', '--no-direct');
+      execFileSync('fsfreeze', ['--freeze', directory]);
+      onTestFinished(() => void execFileSync('fsfreeze', ['--unfreeze', directory]));
+      await client.write(0, Buffer.alloc(4 * KIB, 7));
+      const since = performance.now();
+      await client.flush();
+      // A flush whose progress is unknown would get 24 seconds.
+      expect(performance.now() - since).toBeLessThan(23_000);
       expect((await mirror.status()).legs.map(({ letter }) => letter)).toEqual(['A', 'D']);
     },
   );

@@ -1,15 +1,21 @@
 import fs from 'node:fs';
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { diskProgressOf } from '../../../src/io/open/device-properties.ts';
 import { remoteDevice } from '../../../src/legs/remote/remote-leg.ts';
-import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { attachLoop, noLoopDevices, openLeg, scratchFile, testUnless } from '../scratch-devices.ts';
 
 const BYTES = 4 * 1024 * 1024;
 
+/** The kernel counts no writes below it. */
+function directoryInMemory(): string {
+  const directory = fs.mkdtempSync('/dev/shm/mirrorctl-');
+  onTestFinished(() => fs.rmSync(directory, { recursive: true }));
+  return directory;
+}
+
 testUnless(noLoopDevices)('the count of a disk changes when it completes writes', async () => {
-  const device = openLeg(attachLoop(scratchFile(scratchDirectory(), 'disk', BYTES)));
+  const device = openLeg(attachLoop(scratchFile(directoryInMemory(), 'disk', BYTES)));
   const progress = diskProgressOf(device);
   const before = progress?.read();
   fs.readSync(device.fd, Buffer.alloc(BYTES), 0, BYTES, 0);
