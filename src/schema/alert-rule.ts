@@ -15,6 +15,7 @@
  */
 import { REBOOT_MS_MAX } from '../core/time-limits.ts';
 import type { Alert, ReportedHealth } from './health-record.ts';
+import { RecurringProblems } from './recurring-problems.ts';
 import { isKeyOfRisk } from './status/cluster-status.ts';
 
 export const REMIND_EVERY_MS = 24 * 3_600_000;
@@ -23,8 +24,6 @@ const SETTLE_MS = { problem: 1_000, health: 2_000, passing: 10_000, unknown: 15_
 const ABSENCE_SETTLE_MS = 25_000;
 /** A leg that fails again within this time, before it is in sync, has not failed anew. */
 const RELAPSE_MS = 60_000;
-/** After so many recoveries within this time, the next one must last for that time. */
-const FLAPPING = { count: 10, ms: 3_600_000 } as const;
 
 export interface HealthSample {
   readonly health: ReportedHealth;
@@ -79,8 +78,17 @@ function settleMs(
  *   usual     see `settleMs`
  *   absence   a machine is away, and further signs of that will follow
  *   patient   it has announced that, or it is returning and the all-clear will follow
+ *   lull      all seems well, but the problem has returned before (recurring-problems.ts)
  */
-type Pace = 'usual' | 'absence' | 'patient';
+type Pace = 'usual' | 'absence' | 'patient' | 'lull';
+
+/** Trouble that has no name, such as requests that wait, is known by its health. */
+function namesOf({
+  health,
+  problems,
+}: Pick<HealthSample, 'health' | 'problems'>): readonly string[] {
+  return problems.length > 0 || health === 'ok' ? problems : [health];
+}
 
 function paceOf(last: LastAlert | null, seen: HealthSample, known: readonly string[]): Pace {
   const { health, problems, absence } = seen;
@@ -104,7 +112,7 @@ export class AlertRule {
   #lastSeenMs = new Map<string, number>();
   /** Problems of the last alert that have ended since. */
   #ended = new Set<string>();
-  #recoveriesMs: readonly number[] = [];
+  readonly #recurring = new RecurringProblems();
 
   /** An alert is about to follow, so the next look should come soon. */
   get isSettling(): boolean {
@@ -115,6 +123,7 @@ export class AlertRule {
   rename(nameOf: (problem: string) => string): void {
     this.#lastSeenMs = new Map([...this.#lastSeenMs].map(([one, atMs]) => [nameOf(one), atMs]));
     this.#ended = new Set([...this.#ended].map(nameOf));
+    this.#recurring.rename(nameOf);
   }
 
   /** `isLast`: the mirror is being deactivated, so nothing can settle. */
@@ -124,18 +133,28 @@ export class AlertRule {
     nowMs: number,
     isLast = false,
   ): AlertReason | null {
+    this.#recurring.noteSeen(namesOf(seen), nowMs);
     const last = stored && { ...stored, problems: this.#lasting(stored, seen, nowMs) };
     const isBadStart = this.#isAtStart && seen.health !== 'ok';
     const reason = isBadStart ? 'change' : findAlertReason(last, seen, nowMs);
     if (reason === 'change') {
       const known = isBadStart ? [] : (last?.problems ?? []);
-      if (!this.#hasSettled(paceOf(last, seen, known), seen, known, nowMs, isLast)) return null;
+      const pace = this.#isLull(last, seen, nowMs) ? 'lull' : paceOf(last, seen, known);
+      if (!this.#hasSettled(pace, seen, known, nowMs, isLast)) return null;
+      const news = namesOf(seen).filter((name) => !known.includes(name));
+      this.#recurring.noteReported(news, nowMs);
     }
     if (reason !== null) this.#ended.clear();
     this.#isAtStart = false;
     this.#differsSinceMs.clear();
     this.#pace = null;
     return reason;
+  }
+
+  #isLull(last: LastAlert | null, { health, problems }: HealthSample, nowMs: number): boolean {
+    if (last === null || health !== 'ok') return false;
+    if (problems.some((problem) => !last.problems.includes(problem))) return false;
+    return namesOf(last).some((one) => !problems.includes(one) && this.#recurring.has(one, nowMs));
   }
 
   #hasSettled(
@@ -148,21 +167,16 @@ export class AlertRule {
     this.#pace = pace;
     // A moment of trouble during a long wait has not lasted as long as that wait.
     if (pace !== 'usual') this.#differsSinceMs.delete('usual');
-    if (pace === 'patient') this.#differsSinceMs.delete('absence');
+    if (pace === 'patient' || pace === 'lull') this.#differsSinceMs.delete('absence');
     const sinceMs = Math.min(this.#differsSinceMs.get(pace) ?? nowMs, nowMs);
     this.#differsSinceMs.set(pace, sinceMs);
-    const lastedMs = nowMs - sinceMs;
     const waitMs = {
       usual: settleMs(seen, [...known, ...(seen.absence?.problems ?? [])], isLast),
       absence: isLast ? settleMs(seen, known, isLast) : ABSENCE_SETTLE_MS,
       patient: REBOOT_MS_MAX,
+      lull: Number.POSITIVE_INFINITY,
     }[pace];
-    const isRecovery = seen.health === 'ok' && seen.problems.every((one) => known.includes(one));
-    if (lastedMs < waitMs || !isRecovery) return lastedMs >= waitMs;
-    if (lastedMs >= FLAPPING.ms) this.#recoveriesMs = [];
-    if (this.#recoveriesMs.length >= FLAPPING.count) return false;
-    this.#recoveriesMs = [...this.#recoveriesMs.filter((at) => nowMs - at < FLAPPING.ms), nowMs];
-    return true;
+    return nowMs - sinceMs >= waitMs;
   }
 
   #lasting(last: LastAlert, { health, problems, healing }: HealthSample, nowMs: number): string[] {
@@ -171,7 +185,8 @@ export class AlertRule {
     const isSure = health !== 'ok' && health !== 'unknown';
     for (const problem of isSure ? last.problems : []) {
       const isRecent = nowMs - (this.#lastSeenMs.get(problem) ?? 0) < RELAPSE_MS;
-      const lasts = problems.includes(problem) || (healing.includes(problem) && isRecent);
+      const mayRelapse = healing.includes(problem) && isRecent;
+      const lasts = problems.includes(problem) || mayRelapse || this.#recurring.has(problem, nowMs);
       // The end of a risk needs an alert of its own.
       if (!lasts && !isKeyOfRisk(problem)) this.#ended.add(problem);
     }

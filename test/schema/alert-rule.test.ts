@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { HealthSample } from '../../src/schema/alert-rule.ts';
 import { AlertRule } from '../../src/schema/alert-rule.ts';
 
-const [SECOND, MINUTE, DAY] = [1000, 60_000, 86_400_000];
+const [SECOND, MINUTE, HOUR, DAY] = [1000, 60_000, 3_600_000, 86_400_000];
 const OK: HealthSample = { health: 'ok', problems: [], healing: [] };
 const without = (...problems: string[]): HealthSample => ({ ...OK, health: 'degraded', problems });
 const copyingTo = (...healing: string[]): HealthSample => ({ ...OK, health: 'degraded', healing });
@@ -63,15 +63,55 @@ test('a further loss is an alert, but not each failed attempt to recover a leg',
   expect(daemon.sees(without('c'), MINUTE)).toEqual(['change degraded']);
 });
 
-test('a leg that fails each minute causes alerts only at first, and when it has ended', () => {
+test.each([
+  ['is in sync again each time', [[OK, MINUTE]]],
+  ['never catches up', [[copyingTo('b'), 5 * MINUTE]]],
+  [
+    'needs minutes to catch up',
+    [
+      [copyingTo('b'), 5 * MINUTE],
+      [OK, 10 * MINUTE],
+    ],
+  ],
+])('a leg that keeps failing, and %s, is reported three times', (_, between) => {
   const daemon = new Daemon();
   const flap = (): string[] => [
     ...daemon.sees(without('b'), 2 * SECOND),
+    ...between.flatMap(([seen, forMs]) => daemon.sees(seen, forMs)),
+  ];
+  const alerts = Array.from({ length: 50 }, flap).flat();
+  expect(alerts.filter((alert) => alert === 'change degraded')).toHaveLength(3);
+  expect(alerts.at(-1)).toBe('change degraded');
+  expect(daemon.sees(OK, 2 * HOUR)).toEqual(['change ok']);
+  expect([...daemon.sees(without('b'), MINUTE), ...daemon.sees(OK, MINUTE)]).toEqual([
+    'change degraded',
+    'change ok',
+  ]);
+});
+
+test('a leg that keeps failing hides no other problem, and other problems do not add up', () => {
+  const daemon = new Daemon();
+  const lose = (...legs: string[]): string[] => [
+    ...daemon.sees(without(...legs), MINUTE),
     ...daemon.sees(OK, MINUTE),
   ];
-  expect(Array.from({ length: 200 }, flap).flat()).toHaveLength(21);
-  expect(daemon.sees(OK, DAY)).toEqual(['change ok']);
-  expect(flap()).toEqual(['change degraded', 'change ok']);
+  expect(['a', 'b', 'c', 'd'].flatMap((leg) => lose(leg))).toHaveLength(8);
+  expect([...lose('b'), ...lose('b'), ...lose('b')]).toHaveLength(3);
+  expect(daemon.sees(without('c'), MINUTE)).toEqual(['change degraded']);
+  expect(daemon.sees(without('b', 'c'), MINUTE)).toEqual(['change degraded']);
+  expect(daemon.sees({ ...without('b', 'c'), health: 'failed' }, MINUTE)).toEqual([
+    'change failed',
+  ]);
+});
+
+test('an outage that keeps returning is reported three times, also if its problem has no name', () => {
+  const daemon = new Daemon();
+  const flap = (): string[] => [
+    ...daemon.sees({ ...OK, health: 'failed' }, MINUTE),
+    ...daemon.sees(OK, MINUTE),
+  ];
+  expect(Array.from({ length: 20 }, flap).flat()).toHaveLength(5);
+  expect(daemon.sees(OK, HOUR)).toEqual(['change ok']);
 });
 
 test('an activation reports a mirror that is not healthy, or healthy again', () => {
