@@ -28,6 +28,10 @@ export class SlotTable<Item> {
     return this.#items.filter((item) => item !== undefined);
   }
 
+  slots(): number[] {
+    return this.#items.flatMap((item, slot) => (item === undefined ? [] : [slot]));
+  }
+
   take(slot: number): Item {
     const item = this.at(slot);
     this.#items[slot] = undefined;

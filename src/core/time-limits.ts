@@ -3,12 +3,14 @@
  * to a node. They stand together because many depend on each other. A time that only paces a poll
  * or a screen stands beside its loop.
  *
- *   a disk makes no progress    given up after 30 s; in a flush 120 s; if it is busy, up to 600 s
+ *   a disk makes no progress    named after 5 s, given up after 30 s; if it is busy, up to 600 s
+ *   a flush may make progress   given up after 120 s, where the kernel does not count its writes
  *   a disk is unplugged         given up immediately if another leg is complete, else after 120 s
  *   a new leg stalls            clients go on without it after 1.5 s; it is given up as above
  *   a server is silent          shown after 3 s, given up after 5 s if another leg is complete
  *   a server shuts down         given up after 0.3 s if requests wait and another leg is complete
  *   a connection is lost        retried at least each second, given up after 30 s
+ *   a leg keeps leaving         taken back after 2 s, doubling up to 300 s
  *   a leg is out                a spare replaces it after the setting `spare-after`
  *   a node is silent            its lease ends after 10 s, or 15 s if etcd elects a leader
  */
@@ -31,6 +33,9 @@ export const BUSY_DISK_TIMEOUT_FACTOR = 20;
  * stopped.
  */
 export const IO_TICK_MS_MAX = 1_000;
+
+/** From then on the status says for which leg clients wait. */
+export const WAIT_SHOWN_MS = 5_000;
 
 /**
  * A daemon ends this long after a signal, whatever it waits for. That leaves the time to give up a leg
@@ -67,7 +72,7 @@ export const DISK_DOUBT_EVERY_MS = 60_000;
 export const DISK_AWAY_MS_MAX = 120_000;
 /** A disk that was plugged in is used after this time, even if udev has not made its links. */
 export const DISK_NAMING_MS_MAX = 8_000;
-/** After its second departure a disk stays out for `min`; each further one doubles that up to `max`. */
+/** After its second departure a leg stays out for `min`; each further one doubles that up to `max`. */
 export const DISK_RETURN_PAUSE_MS = { min: 2_000, max: 300_000 } as const;
 /** A disk that was away this long may have been in another computer, so all of it is compared. */
 export const DISK_UNWATCHED_MS = 600_000;

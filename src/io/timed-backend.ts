@@ -169,6 +169,12 @@ export class TimedBackend implements Backend {
     return find(this.#targetAt(leg), ({ waitsSince }) => waitsSince <= since) !== null;
   }
 
+  /** The age of the oldest operation in flight there; 0: there is none, or no tick has seen it. */
+  oldestMs(place: LegOrLog): number {
+    const [oldest] = pendingOf(this.#targetAt(place));
+    return this.#elapsed - (oldest?.submittedAt ?? this.#elapsed);
+  }
+
   #targetAt(place: LegOrLog): Target {
     return place === 'log' ? this.#log : (this.#legs[place] as Target);
   }

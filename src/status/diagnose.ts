@@ -25,7 +25,7 @@ import type {
   Observation,
   ObservedLeg,
 } from './observation.ts';
-import { findDisconnectedLeg, isLogLost } from './observe-active.ts';
+import { findDisconnectedLeg, findLatePlaces, isLogLost } from './observe-active.ts';
 import { judgeData, type Safety } from './safety.ts';
 import { isUnusable } from './spare-problem.ts';
 import { findSilentSources, type Source } from './unknown-facts.ts';
@@ -131,6 +131,7 @@ const FINDERS: Readonly<Record<ProblemId, Finder>> = {
   'device-stalled': inDaemon(({ engine }) => engine.stalled.length > 0),
   'log-failed': inDaemon(({ engine }) => engine.logFailed),
   'writes-blocked': inDaemon(({ engine }) => engine.blockedWrites > 0),
+  'requests-late': inDaemon(({ engine }) => findLatePlaces(engine).length > 0),
   'legs-full': inDaemon(({ areLegsFull }) => areLegsFull),
   'rollback-unfinished': anywhere(({ interruptedRollback }) => interruptedRollback !== null),
   'bytes-unreadable': inDaemon(({ engine }) => engine.unreadable.length > 0),

@@ -290,15 +290,18 @@ function awayProblem(place: LegPlace, facts: LegFacts): LegProblem {
   }
   if (absent === null || absent.fault !== null)
     return { ...away, cause: DISK_IS_AWAY, action: actionForAwayDisk(place) };
+  const clear = command`mirrorctl leg clear ${mirror} ${index}`;
+  return { ...delayedProblem(place, 'its cable', clear), state: away.state };
+}
+
+/** `suspect`: what may make it leave. */
+function delayedProblem(place: LegPlace, suspect: string, useNow: CommandWords): LegProblem {
   return {
-    ...away,
+    ...OFFLINE,
     kind: 'returned',
     headline: 'LEG is back, but not in use',
-    cause: 'was away, and is there now; a disk that keeps leaving is taken back ever later',
-    action: [
-      step('check its cable; to use it now: ', command`mirrorctl leg clear ${mirror} ${index}`),
-      ...orReplace(place),
-    ],
+    cause: 'was away, and is there now; a leg that keeps leaving is taken back ever later',
+    action: [step(`check ${suspect}; to use it now: `, useNow), ...orReplace(place)],
   };
 }
 
@@ -483,6 +486,11 @@ type LegState = LegFacts['leg'];
 
 function offlineProblem(place: LegPlace, leg: LegState): LegProblem {
   const { connection } = leg;
+  if (leg.isDelayed && connection?.connected !== false) {
+    const suspect = connection === null ? 'its disk' : 'the network and its disk';
+    // With a log in etcd, `leg clear` does not reach the daemon unless it changes the mirror.
+    return delayedProblem(place, suspect, command`mirrorctl recovery resume ${place.mirror}`);
+  }
   if (connection?.outage === 'failed') return deadDiskProblem(place, 'out');
   if (connection?.outage === 'away') {
     const action = actionForAwayDisk(place);

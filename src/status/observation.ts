@@ -57,6 +57,8 @@ export interface EngineSnapshot extends LegSyncState {
     readonly unacceptedErrors: number;
     readonly damage: LegDamage;
     readonly isOffline: boolean;
+    /** It answers again, but stays offline for now; see daemon/worker/delayed-returns.ts. */
+    readonly isDelayed?: boolean;
     /** It has failed, and has flushed no copy since; see engine/recovery/leg-trials.ts. */
     readonly isOnTrial: boolean;
     /** Symbolic errno of the last error of this session. */
@@ -74,6 +76,7 @@ export interface EngineSnapshot extends LegSyncState {
   }[];
   /** Requests have waited for these longer than the time limit, because nothing can replace them. */
   readonly stalled: readonly (LegIndex | 'log')[];
+  readonly lateRequests?: LateRequests | null;
   readonly logFailed: boolean;
   readonly logFailure: string | null;
   /** Writes that wait until a leg is failed or cleared, or the log is reattached. */
@@ -125,6 +128,13 @@ export interface EngineSnapshot extends LegSyncState {
   readonly clients: readonly ConnectedClient[];
   readonly backend: IoName;
   readonly backendReason: string;
+}
+
+/** A client has waited for `WAIT_SHOWN_MS` or longer. */
+export interface LateRequests {
+  /** Those with the oldest operations. */
+  readonly places: readonly (LegIndex | 'log')[];
+  readonly waitedMs: number;
 }
 
 export interface DiskPresence {

@@ -1,7 +1,7 @@
 /** Fills the observation of an active mirror from what its daemon and its engine know. */
 
 import { NO_BYTES } from '../core/byte-ranges.ts';
-import { legIndex } from '../core/units.ts';
+import { type LegIndex, legIndex } from '../core/units.ts';
 import { disputedBytes, rangesInSync } from '../engine/changes/last-copy.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { namesBytes } from '../schema/damage-record.ts';
@@ -184,6 +184,12 @@ export function findDisconnectedLeg({ legs, primary }: EngineSnapshot): number |
   );
   const leg = areLost[primary] ? primary : areLost.indexOf(true);
   return leg < 0 ? null : leg;
+}
+
+/** What clients have waited for unusually long, unless another problem already says so. */
+export function findLatePlaces(engine: EngineSnapshot): (LegIndex | 'log')[] {
+  const named = [...engine.stalled, findDisconnectedLeg(engine)];
+  return (engine.lateRequests?.places ?? []).filter((place) => !named.includes(place));
 }
 
 export const isLogLost = ({ definition, targets }: DaemonFacts): boolean =>

@@ -61,7 +61,7 @@ import type {
   LegProblem,
   Observation,
 } from './observation.ts';
-import { countDone, findDisconnectedLeg } from './observe-active.ts';
+import { countDone, findDisconnectedLeg, findLatePlaces } from './observe-active.ts';
 import { staleBytesOn } from './stale-bytes.ts';
 import type { ProblemText } from './verdict/verdict-words.ts';
 
@@ -95,6 +95,22 @@ export function stalledAttention(seen: ActiveObservation): ProblemText | null {
   });
   const [first] = all;
   return first ? { ...first, status: all.map(({ status }) => status).join('; ') } : null;
+}
+
+export function lateRequestsAttention({ definition, engine }: ActiveObservation): ProblemText {
+  const places = findLatePlaces(engine);
+  const names = places.map((place) =>
+    place === 'log'
+      ? `the dirty log ${logPlaceOf(definition.log)}`
+      : `leg ${definition.legs[place]?.path}`,
+  );
+  const seconds = Math.floor((engine.lateRequests?.waitedMs ?? 0) / 1000);
+  const status = `requests have waited ${seconds} s for ${names.join(' and ')}`;
+  const action = [step('if that lasts or repeats, check its disk or connection')];
+  const [first] = places;
+  return first === 'log'
+    ? { status, action, headline: 'Requests wait for the log' }
+    : { status, action, leg: first };
 }
 
 export function blockedWritesAttention(seen: ActiveObservation): ProblemText {

@@ -29,6 +29,7 @@ import {
   failedLegAttention,
   freeSpaceAttention,
   healedAttention,
+  lateRequestsAttention,
   mismatchAttention,
   orWithoutPrimary,
   plannedCopyAttention,
@@ -136,6 +137,12 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
     headline: 'LEG has failed, and writes wait',
     step: 'bring the leg back, or replace it',
     describe: ofDaemon(blockedWritesAttention),
+  },
+  'requests-late': {
+    meaning: 'A client has waited for a leg or the log for more than five seconds.',
+    headline: 'Requests wait for LEG',
+    step: 'if that lasts or repeats, check its disk or connection',
+    describe: ofDaemon(lateRequestsAttention),
   },
   'legs-full': {
     meaning: 'A write has failed because the file systems or thin pools of all legs are full.',

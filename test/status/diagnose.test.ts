@@ -115,7 +115,8 @@ test.each(Object.keys(SCENES.active))(
   (id) => {
     for (const other of partnersOf('active', id)) {
       const status = statusOfPair('active', id, other);
-      const earlier = deriveDiagnosis({ ...status, problems: status.problems.slice(0, 1) });
+      const knownThen = status.problems.filter((one) => one !== 'requests-late');
+      const earlier = deriveDiagnosis({ ...status, problems: knownThen.slice(0, 1) });
       const guarded = CAUTIOUS.filter((operation) => admit(operation, status).answer !== 'allow');
       const allowed = guarded.filter((operation) => admit(operation, earlier).answer === 'allow');
       expect(allowed, other).toEqual([]);

@@ -282,6 +282,7 @@ const OF_DAEMON = {
     missWrite(facts, 1);
     facts.engine.blockedWrites = 2;
   },
+  'requests-late': inEngine({ lateRequests: { places: [1], waitedMs: 7_000 } }),
   'legs-full': inFacts({ areLegsFull: true }),
   'bytes-unreadable': inEngine({ unreadable: block(6) }),
   'legs-deleted': ({ targets }) => targets.fill({ leadsTo: 'nothing', isDeleted: true }, 0, 3),

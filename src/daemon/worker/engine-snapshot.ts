@@ -35,6 +35,7 @@ export function describeEngine(
     stalled: [...legsOf(syncMap.allLegs), 'log' as const].filter((place) =>
       availability.isStalled(place),
     ),
+    lateRequests: availability.findLateRequests(),
     blockedWrites: engine.blockedWrites,
     logFailed: logHasFailed,
     logFailure: failures.last('log'),
@@ -81,6 +82,7 @@ function describeLeg(
     unacceptedErrors: damage.unacceptedErrorsOf(leg),
     damage: damage.of(leg),
     isOffline: !has(syncMap.onlineLegs, leg),
+    isDelayed: availability.isDelayed(leg),
     isOnTrial: has(legs.trials.legs, leg),
     failure: failures.last(leg),
     connection: remoteLegs.statusOf(leg),

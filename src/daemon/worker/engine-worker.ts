@@ -92,6 +92,7 @@ class EngineWorker {
       lifecycle: this.#lifecycle,
       stateFileSystem: start.stateFileSystem,
       table: () => this.#table,
+      waitedMs: () => this.#export.waitedMs,
       post: (message) => this.#post(message),
     });
     this.#context = this.#createContext(path);
@@ -283,6 +284,7 @@ class EngineWorker {
   }
 
   async #answer(id: number, command: EngineCommand): Promise<void> {
+    if (command.command === 'resumeRecovery') this.#legs.endDelays();
     if (command.command !== 'snapshot') await this.#run(command);
     const { name: backend, reason } = this.#context.path;
     const isDirect = this.#context.direct === true || this.#table.hasDirectLegs;

@@ -3,11 +3,12 @@
  * cache, are shortened or written by others, and return. That state outlives the tables.
  *
  * A local leg or the log is given up only if the mirror can then continue. Otherwise requests wait.
- * The same holds for a remote leg if the setting `wait-for-last-leg` says so, and the leg is not
- * known to be lost. For a disk that is unplugged, here or on its server, they wait for a limited time.
+ * The same holds for the disk of `leg serve`, and for any remote leg if the setting
+ * `wait-for-last-leg` says so, and the leg is not known to be lost.
+ * For a disk that is unplugged, here or on its server, they wait for a limited time.
  */
 
-import { DISK_AWAY_MS_MAX, OUTAGE_MS_MAX } from '../../core/time-limits.ts';
+import { DISK_AWAY_MS_MAX, OUTAGE_MS_MAX, WAIT_SHOWN_MS } from '../../core/time-limits.ts';
 import { type LegIndex, legIndex } from '../../core/units.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { has, intersection, type LegMask, legsOf } from '../../engine/leg-mask.ts';
@@ -20,8 +21,11 @@ import { ioError } from '../../io/syscalls/io-error.ts';
 import { type LegOrLog, TimedBackend } from '../../io/timed-backend.ts';
 import type { DataPath, IoOptions } from '../../legs/data-path.ts';
 import { RemoteLegs } from '../../legs/remote/lost-connections.ts';
+import { formatPlace, type LegDefinition } from '../../schema/definition.ts';
 import type { Settings } from '../../schema/settings/setting-table.ts';
 import { hasFlag } from '../../schema/stamp-notes.ts';
+import type { LateRequests } from '../../status/observation.ts';
+import { DelayedReturns } from './delayed-returns.ts';
 import { FailureCauses } from './failure-causes.ts';
 import type { LiveTable } from './live-table.ts';
 import { RemovableLegs } from './removable-legs.ts';
@@ -32,6 +36,8 @@ interface LegsHost {
   /** Identifies the file system of the state directory, as in `EngineStart`. */
   readonly stateFileSystem: string | null;
   table(): LiveTable;
+  /** For how long the oldest request of a client has been unanswered. */
+  waitedMs(): number;
   post(message: FromWorker): void;
 }
 
@@ -52,13 +58,14 @@ export class LegAvailability {
   readonly #afterMarks = new Map<number, () => void>();
   /** The descriptors of files that were shortened and deleted. A copy to them would be lost at the end. */
   readonly #deletedFds = new Set<number>();
+  readonly #returns = new DelayedReturns();
   #lastTicket = 0;
 
   constructor(path: DataPath, { timeoutMs, isTimeoutGiven, faults }: IoOptions, host: LegsHost) {
     this.#isTimeoutGiven = isTimeoutGiven === true;
     this.#hasFaults = faults.length > 0;
     this.#host = host;
-    this.timed = new TimedBackend(timeoutMs, (leg, isOnline) => this.#feedState(leg, isOnline));
+    this.timed = new TimedBackend(timeoutMs, (leg, isOnline) => this.#handleChange(leg, isOnline));
     this.timed.isNeeded = (place) => this.#isNeeded(place);
     const cacheLost = (leg: LegIndex, isCertain = true): void => {
       // All legs were flushed before the suspension.
@@ -93,7 +100,56 @@ export class LegAvailability {
     });
     this.remoteLegs.tick(this.timed.elapsed);
     this.#endWaits();
-    if (this.#hasEngine) this.#watchDisks();
+    if (!this.#hasEngine) return;
+    this.#watchDisks();
+    for (const leg of this.#legs) {
+      if (this.isDelayed(leg) && this.#mayReturn(leg)) this.#feedState(leg, true);
+    }
+  }
+
+  #placeOf(leg: LegIndex): string {
+    return formatPlace(this.#host.table().definition.legs[leg] as LegDefinition);
+  }
+
+  #handleChange(leg: LegIndex, isOnline: boolean): void {
+    if (!this.#hasEngine) return;
+    // A server that names the reason delays no client, and paces the returns of its disk itself.
+    const isSilent = this.timed.isFenced(leg) && this.remoteLegs.statusOf(leg)?.outage == null;
+    if (isOnline) this.#returns.noteAnswer(this.#placeOf(leg));
+    else if (isSilent) this.#returns.noteGivenUp(this.#placeOf(leg), this.timed.elapsed);
+    if (!isOnline || this.#mayReturn(leg)) this.#feedState(leg, isOnline);
+  }
+
+  /** A pause is only worth its price while the mirror has all data elsewhere. */
+  #mayReturn(leg: LegIndex): boolean {
+    if (this.#returns.isPauseOver(this.#placeOf(leg), this.timed.elapsed)) return true;
+    const complete = findCompleteLegs(this.#host.table().engine);
+    return !complete.some((other) => other !== leg && this.#answers(other));
+  }
+
+  /** True if the leg answers again, but stays out because it keeps leaving. */
+  isDelayed(leg: LegIndex): boolean {
+    return this.#returns.isDelayed(this.#placeOf(leg)) && this.timed.refusal(leg) === null;
+  }
+
+  /** The administrator wants failed legs to be tried now. */
+  endDelays(): void {
+    for (const leg of this.#legs) if (this.isDelayed(leg)) this.#feedState(leg, true);
+  }
+
+  /** Null: no client has waited long, or not for a leg or the log. */
+  findLateRequests(): LateRequests | null {
+    const waitedMs = this.#host.waitedMs();
+    if (waitedMs < WAIT_SHOWN_MS) return null;
+    const table = this.#host.table();
+    // Clients go on without a leg that stalls while it is filled.
+    const awaited = this.#legs.filter((leg) => !has(table.engine.state.filling.stalledLegs, leg));
+    const ageAt = (place: LegOrLog): number =>
+      Math.max(this.timed.oldestMs(place), place === 'log' ? 0 : table.oldestCopyMs(place));
+    const places = [...awaited, 'log' as const].filter((place) => ageAt(place) > 0);
+    const ageMin = Math.min(Math.max(...places.map(ageAt)), WAIT_SHOWN_MS);
+    const slowest = places.filter((place) => ageAt(place) >= ageMin);
+    return slowest.length === 0 ? null : { places: slowest, waitedMs };
   }
 
   #watchDisks(): void {
@@ -186,8 +242,16 @@ export class LegAvailability {
     if (place === 'log' || !this.#isRemote(place)) return true;
     const { engine } = this.#host.table();
     const awayMs = this.isDeactivating ? null : this.remoteLegs.diskAwayMs(place);
-    const isWanted = this.#waitsWithoutLimit || (awayMs !== null && awayMs < this.#awayMsMax);
+    const awaitsDisk = awayMs === null ? this.#hasOnlyDiskTrouble(place) : awayMs < this.#awayMsMax;
+    const isWanted = this.#waitsWithoutLimit || awaitsDisk;
     return isWanted && findCompleteLegs(engine).includes(place) && !this.remoteLegs.isLost(place);
+  }
+
+  /** While `leg serve` answers, what hangs is its disk, and requests wait as for a local one. */
+  #hasOnlyDiskTrouble(leg: LegIndex): boolean {
+    const status = this.remoteLegs.statusOf(leg);
+    const mayWait = this.waitForLastLeg === 'auto' && !this.isDeactivating;
+    return mayWait && status?.trusted === true && status.connected;
   }
 
   #answers(leg: LegIndex): boolean {
@@ -274,6 +338,7 @@ export class LegAvailability {
     if (!this.#hasEngine) return;
     const { runner } = this.#host.table();
     if (isOnline) {
+      this.#returns.noteReturn(this.#placeOf(leg), this.timed.elapsed);
       this.#bringOnline(leg);
       return;
     }

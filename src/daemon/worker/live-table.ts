@@ -83,6 +83,7 @@ export class LiveTable {
   readonly changes: ChangesIo | null;
   readonly hasDirectLegs: boolean;
   readonly #copyPool: CopyPool;
+  readonly #timed: TimedBackend;
 
   constructor(options: TableOptions, context: TableContext) {
     const { definition, legs, log, known, isOtherLog, keeper, sums, changes } = options;
@@ -95,6 +96,7 @@ export class LiveTable {
     this.keeper = keeper;
     const ranges = rangesOf(options);
     const { path, faults, timed } = context;
+    this.#timed = timed;
     const accesses = switchToDirect(ranges, options, context);
     this.hasDirectLegs = accesses.some((access) => access !== null);
     if (log !== null) enableDirectLog(log, legs);
@@ -149,6 +151,10 @@ export class LiveTable {
 
   isCopyStalled(leg: LegIndex): boolean {
     return this.#copyPool.isStalled(leg);
+  }
+
+  oldestCopyMs(leg: LegIndex): number {
+    return this.#copyPool.oldestMs(leg, this.#timed.elapsed);
   }
 
   /** Called after the engine has stopped. */

@@ -10,14 +10,17 @@
  * A session accepts requests up to the largest size that it has seen. If the mirror is smaller now,
  * requests beyond its end fail here.
  */
+import { performance } from 'node:perf_hooks';
 import type { BlockRequest, Extent, ExtentsDone, NbdExport } from '../../nbd/server/nbd-export.ts';
 
-type MirrorExport = Required<Omit<NbdExport, 'isLeg'>>;
+type MirrorExport = Required<Omit<NbdExport, 'isLeg'>> & { readonly oldestArrival: number };
 
 export class SuspendableExport implements NbdExport {
   #target: MirrorExport;
   /** Null unless suspended. */
   #queue: BlockRequest[] | null = null;
+  /** When the first request of the queue has arrived. */
+  #queuedAt = 0;
 
   constructor(target: MirrorExport) {
     this.#target = target;
@@ -51,6 +54,12 @@ export class SuspendableExport implements NbdExport {
     return this.#queue !== null;
   }
 
+  /** For how long the oldest request has been unanswered; 0: there is none. */
+  get waitedMs(): number {
+    const queuedAt = this.#queue?.length ? this.#queuedAt : Infinity;
+    return Math.max(0, performance.now() - Math.min(queuedAt, this.#target.oldestArrival));
+  }
+
   suspend(): void {
     this.#queue ??= [];
   }
@@ -63,6 +72,7 @@ export class SuspendableExport implements NbdExport {
   }
 
   submit(request: BlockRequest): void {
+    if (this.#queue?.length === 0) this.#queuedAt = performance.now();
     if (this.#queue !== null) this.#queue.push(request);
     else if (this.#covers(request)) this.#target.submit(request);
     else request.done(request.verb === 'write' || request.verb === 'zero' ? 'noSpace' : 'ioError');

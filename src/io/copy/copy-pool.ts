@@ -169,6 +169,14 @@ export class CopyPool implements Copier {
     return this.#workers.some(({ stalledOn }) => stalledOn === leg);
   }
 
+  /** For how long the oldest call on the leg had lasted at the last tick. */
+  oldestMs(leg: LegIndex, elapsed: number): number {
+    const ages = this.#workers.map(({ call, watchdog }) =>
+      call !== null && watchdog.currentCall()?.leg === leg ? elapsed - call.since : 0,
+    );
+    return Math.max(0, ...ages);
+  }
+
   run(task: Task): void {
     invariant(this.#closed === null, 'the copy pool is closed');
     this.#place(task);

@@ -1,17 +1,17 @@
-/** Each return of a disk costs clients a pause and a recovery, so one that keeps leaving waits ever longer. */
+/** Each return of a leg costs clients a pause and a recovery, so one that keeps leaving waits ever longer. */
 
 import { DISK_RETURN_PAUSE_MS } from '../../core/time-limits.ts';
 
-/** A disk that has stayed this long starts anew. */
+/** A leg that has stayed this long starts anew. */
 const STEADY_MS = 2 * DISK_RETURN_PAUSE_MS.max;
 
-/** For one disk. Times are milliseconds of any monotonic clock. */
+/** For one leg. Times are milliseconds of any monotonic clock. */
 export class ReturnPauses {
   #count = 0;
   #returnedAt = 0;
   #leftAt = 0;
 
-  /** For how long the disk stays out after it has left at `leftAt`. */
+  /** For how long the leg stays out after it has left at `leftAt`. */
   after(leftAt: number): number {
     this.#leftAt = leftAt;
     const { min, max } = DISK_RETURN_PAUSE_MS;

@@ -31,6 +31,7 @@ export const PROBLEMS = {
   'device-stalled': { health: 'failed', danger: null },
   'log-failed': { health: 'degraded', danger: null },
   'writes-blocked': { health: 'degraded', danger: null },
+  'requests-late': { health: 'ok', danger: null },
   'legs-full': { health: 'degraded', danger: null },
   'rollback-unfinished': { health: 'failed', danger: 'rollback' },
   'bytes-unreadable': { health: 'degraded', danger: 'damage' },

@@ -40,7 +40,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'device-stalled': {
     says: ['LEG is away, and requests wait'],
     remedy:
-      'If its disk is away, [plug it in](changing.md#a-cable-was-loose). Otherwise check its disk and whether its file system is frozen, or its server and the network. For a remote leg, `mirrorctl set m0 wait-for-last-leg=off` lets [requests fail instead](leg-servers.md#the-last-complete-leg).',
+      'If its disk is away, [plug it in](changing.md#a-cable-was-loose). Otherwise check its disk and whether its file system is frozen, or its server and the network. For a remote leg, `mirrorctl set m0 wait-for-last-leg=off` lets [requests fail instead](failures.md#wait-for-the-last-complete-leg).',
   },
   'log-failed': {
     remedy: 'Make the log writable, then run `mirrorctl log reattach m0`.',
@@ -48,6 +48,11 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'writes-blocked': {
     remedy:
       'Run `mirrorctl leg clear m0 LEG` if the leg works again, or else `mirrorctl leg replace m0 LEG NEW`.',
+  },
+  'requests-late': {
+    says: ['Requests wait for the log'],
+    remedy:
+      'A disk may only be waking up. If the wait lasts or repeats, check the disk or the connection; see [the time limits](failures.md#slow-or-missing-legs).',
   },
   'legs-full': { remedy: 'Free space, then run `mirrorctl recovery resume m0`.' },
   'bytes-unreadable': {

@@ -46,7 +46,7 @@ class Outage {
       engine: this.engine,
       legs: devices,
       log: null,
-      definition: { holdOnFailure },
+      definition: { holdOnFailure, legs: devices.map(({ path }) => ({ path, offsetBytes: 0 })) },
       keeper: { replacesPrimary: isUsedByOthers },
       runner: { handleLegFailure: () => {}, feed: this.engine.step.bind(this.engine) },
       isCopyStalled: () => false,
@@ -134,6 +134,14 @@ test.each([FIRST, SECOND])('if only leg %i returns, the mirror continues with it
   expect(outage.results).toEqual([null, ABANDONED]);
   expect(outage.states).toEqual(['fenced', 'fenced'].with(leg, 'used'));
   expect(outage.engine.state.legs.primary).toBe(leg);
+});
+
+test.each<[Options, string]>([
+  [{ mode: 'auto' }, 'stalled'],
+  [{ mode: 'off' }, 'fenced'],
+])('with %o, the last disk that hangs behind a server that answers is %s', (options, state) => {
+  const outage = new Outage(options).bringBack(FIRST).pass(LONG_MS);
+  expect(outage.submit('write', FIRST).pass(LONG_MS).states).toEqual([state, 'fenced']);
 });
 
 test('with a chosen time limit, a leg that returns first leaves the other one time to follow', () => {

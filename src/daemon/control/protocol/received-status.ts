@@ -74,6 +74,7 @@ function problemsInValues(status: EarlierStatus): Partial<Record<ProblemId, bool
     'legs-differ': mismatchedRegions === null ? null : mismatchedRegions > 0,
     'legs-may-differ': false,
     'free-space-differs': false,
+    'requests-late': false,
     'legs-uncompared': status.uncomparedRegions > 0,
   };
 }

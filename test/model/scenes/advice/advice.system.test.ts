@@ -231,6 +231,11 @@ problem('no-usable-copy', 'all legs are renamed while in use', async () => {
 problem('state-file-unreadable', 'a damaged file', () =>
   inactive().then(() => spoil('m.state.json')),
 );
+problem('requests-late', 'a leg is slow', async () => {
+  await start('--inject 1:write:delay=20000x1');
+  const written = writeInBackground();
+  admin.work.set(/^if that lasts or repeats/, () => written);
+});
 problem('device-stalled', 'all legs are slow', async () => {
   await start('--io-timeout 1 --inject 0:write:delay=9000x1 --inject 1:write:delay=9000x1');
   const written = writeInBackground();

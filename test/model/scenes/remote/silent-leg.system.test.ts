@@ -1,5 +1,5 @@
 /** A remote leg falls silent, or only seems to, while the mirror has the default time limit. */
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { ModelLeg } from '../support/model-leg.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
 import { bootNewMachine, ETCD, fs, KIB, nowMs, poll, scratchDirectory } from '../support/stage.ts';
@@ -67,4 +67,55 @@ test('with a log in etcd, a stopped primary is replaced', async () => {
   const log = ['--log', ETCD];
   const [first, second] = await Promise.all([serve(log), serve(log)]);
   await expectToOutlastStop(await activate([first.uri, second.uri], ...log), first);
+});
+
+/** The link is down until a write has gone on without the leg. */
+async function drop(mirror: ModelMirror, server: ModelLeg): Promise<void> {
+  server.signal('SIGSTOP');
+  await write(mirror);
+  server.signal('SIGCONT');
+}
+
+const causeOf = async (mirror: ModelMirror) => (await mirror.status()).legs[1]?.cause ?? '';
+
+/** Ends while the leg answers again, and has to wait for 16 seconds. */
+async function flap(log: string[]) {
+  const servers = await Promise.all([serve(log), serve(log)]);
+  const mirror = await activate([servers[0].uri, servers[1].uri], ...log);
+  for (let count = 0; count < 4; count += 1) {
+    await drop(mirror, servers[1]);
+    await mirror.inSync();
+  }
+  await drop(mirror, servers[1]);
+  await poll(() => causeOf(mirror)).toContain('is taken back ever later');
+  return { mirror, servers, since: nowMs() };
+}
+
+describe.each([
+  ['a disk log', []],
+  ['a log in etcd', ['--log', ETCD]],
+])('with %s, a leg behind a link that keeps dropping', (_, log) => {
+  test('stays out ever longer, so that the next drop delays no write', async () => {
+    const { mirror, servers, since } = await flap(log);
+    servers[1].signal('SIGSTOP');
+    expect(await write(mirror)).toBeLessThan(1_000);
+    servers[1].signal('SIGCONT');
+    await mirror.inSync();
+    expect(nowMs() - since).toBeGreaterThan(10_000);
+  });
+
+  test('returns immediately with the advised command', async () => {
+    const { mirror, since } = await flap(log);
+    expect(await mirror.do('status', 'm')).toContain('mirrorctl recovery resume m');
+    await mirror.do('recovery', 'resume', 'm');
+    await poll(async () => (await mirror.status()).legs[1]?.state).not.toBe('out');
+    expect(nowMs() - since).toBeLessThan(8_000);
+  });
+});
+
+test('a leg that keeps leaving returns immediately when no other one answers', async () => {
+  const { mirror, servers, since } = await flap([]);
+  await servers[0].kill();
+  await poll(() => causeOf(mirror)).not.toContain('is taken back ever later');
+  expect(nowMs() - since).toBeLessThan(8_000);
 });
