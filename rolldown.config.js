@@ -8,6 +8,7 @@
  *   dist/cli/start.js          the program
  *   dist/cli/chunks/           as deep as the sources that look for other files relative to themselves
  *   dist/cli/usr/              terminal descriptions of blessed, for machines without any
+ *   dist/compiled/             V8's code for the chunks, which bin/setup adds; not in the npm package
  *   dist/THIRD-PARTY-NOTICES   licenses of the bundled packages
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -105,6 +106,22 @@ const exportConstants = {
   },
 };
 
+/** Node.js reads a source in ASCII several times as fast, and keeps it in half the memory. */
+const escapeToAscii = {
+  name: 'escape-to-ascii',
+  // After `renderChunk`, Rolldown would print the characters again.
+  generateBundle(_, bundle) {
+    for (const chunk of Object.values(bundle).filter(({ type }) => type === 'chunk')) {
+      // An escape would change the meaning there.
+      const [raw] = /(String\.raw`[^`]*|(?<!\\)\\)[\u0080-\uffff]/.exec(chunk.code) ?? [];
+      if (raw !== undefined) throw new Error(`cannot be escaped: ${raw}`);
+      chunk.code = chunk.code.replaceAll(/[\u0080-\uffff]/g, (unit) => {
+        return `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+      });
+    }
+  },
+};
+
 const addFiles = {
   name: 'add-files',
   generateBundle(_, bundle) {
@@ -181,7 +198,13 @@ const COMMON = {
   },
 };
 
-const FORMAT = { format: 'cjs', strict: true, dynamicImportInCjs: false };
+const FORMAT = {
+  format: 'cjs',
+  strict: true,
+  dynamicImportInCjs: false,
+  // Each process reads the sources, and keeps them in memory.
+  comments: { jsdoc: false },
+};
 
 const PROGRAM = {
   ...COMMON,
@@ -192,9 +215,11 @@ const PROGRAM = {
     'cli/chunks/main': 'src/cli/main.ts',
     'cli/chunks/command-table': 'src/cli/command-table.ts',
     'cli/chunks/device-identity': 'src/io/identity/device-identity.ts',
+    'cli/chunks/compiled-code': 'src/cli/compiled-code.ts',
+    'cli/chunks/compile-chunks': 'src/cli/compile-chunks.ts',
     'cli/chunks/lease-worker': 'src/cluster/lease-worker.ts',
   },
-  plugins: [changePackages, exportConstants, addFiles, addNotices, addDeclarations],
+  plugins: [changePackages, exportConstants, escapeToAscii, addFiles, addNotices, addDeclarations],
   output: {
     ...FORMAT,
     dir: 'dist',
@@ -221,7 +246,7 @@ const WORKERS = [
 ].map((input) => ({
   ...COMMON,
   input,
-  plugins: [addNotices],
+  plugins: [escapeToAscii, addNotices],
   treeshake: { moduleSideEffects: 'no-external' },
   output: { ...FORMAT, dir: 'dist/cli/chunks', codeSplitting: false },
 }));

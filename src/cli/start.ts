@@ -20,6 +20,7 @@ const isSupported = range.split(' || ').some((part) => {
 const EXIT_UNFINISHED = 13;
 
 async function run(): Promise<void> {
+  await import('./compiled-code.ts');
   const [{ COMMANDS }, { processEnvironment }] = await Promise.all([
     import('./command-table.ts'),
     import('./environment.ts'),

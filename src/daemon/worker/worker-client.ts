@@ -2,14 +2,15 @@
  * The main thread's side of the engine worker: starts it, pairs answers with messages, and rejects
  * pending messages when the worker ends.
  */
-import { availableParallelism } from 'node:os';
 import path from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { MirrorError } from '../../core/errors.ts';
 import { invariant } from '../../core/invariant.ts';
 import type { LegSyncState } from '../../engine/changes/change-rules.ts';
 import type { EngineSnapshot } from '../../status/observation.ts';
+import { V8_FLAGS } from './v8-flags.ts';
 import type {
   EngineCommand,
   EngineStart,
@@ -20,33 +21,16 @@ import type {
   WorkerAnswer,
 } from './worker-messages.ts';
 
-/**
- * A request passes through more small functions than V8 inlines by default. But the larger functions take
- * long to compile, again after each change of the load, and on one processor the clients wait for that.
- */
-const INLINING_FLAGS =
-  availableParallelism() > 1
-    ? ['--max-inlined-bytecode-size=1000', '--max-inlined-bytecode-size-cumulative=3000']
-    : [];
-
-export const V8_FLAGS = {
-  /**
-   * For all threads that start later. After an idle period V8 would shrink the young generation to
-   * 1 MiB, and then collect it 150 times a second.
-   */
-  atStart: ['--min-semi-space-size=8'],
-  /**
-   * The old generation would grow to four times its live size. Once these are set, V8 rejects the compiled
-   * code that Node.js has for its own modules, so a thread takes longer to start.
-   */
-  whenServing: ['--heap-growing-percent=30', ...INLINING_FLAGS],
-};
-
-/** Three semi-spaces of the size above. Under load V8 would let them grow to several times that. */
+/** Three semi-spaces of the size in `V8_FLAGS`. Under load V8 would let them grow to several times that. */
 const YOUNG_GENERATION_MIB = 24;
 
 /** The worker is started from the sources or from the compiled files, like this module. */
 const ENTRY = new URL(`./engine-worker${path.extname(import.meta.url)}`, import.meta.url);
+
+/** The built worker starts from compiled code (cli/compiled-code.ts). */
+const PRELOAD = ENTRY.pathname.endsWith('.js')
+  ? { execArgv: ['--require', fileURLToPath(new URL('./compiled-code.js', ENTRY))] }
+  : {};
 
 export type Resumed = Extract<FromWorker, { readonly kind: 'resumed' }>;
 
@@ -74,6 +58,7 @@ export class WorkerClient {
     this.#name = start.definition.name;
     for (const flag of V8_FLAGS.atStart) setFlagsFromString(flag);
     this.#worker = new Worker(ENTRY, {
+      ...PRELOAD,
       workerData: start,
       transferList: [start.gate, start.shared?.port].filter((port) => port !== undefined),
       trackUnmanagedFds: false,
