@@ -7,7 +7,6 @@
  *        └────────▶ GuardedCopier ─▶ CopyPool ────────────────▶ local legs (io/copy/copy-tasks.ts)
  */
 
-import { availableParallelism } from 'node:os';
 import { invariant } from '../../core/invariant.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { Engine } from '../../engine/engine.ts';
@@ -40,9 +39,10 @@ import type { SumsIo } from './sums-io.ts';
 import type { TableLoad } from './worker-messages.ts';
 
 /**
- * One copier reads the next range while the other writes; more would wait for each other's locks.
+ * One copier waits for one leg while the other waits for the next, also on a single processor. More
+ * would wait for each other's locks.
  */
-const COPIERS = Math.min(2, availableParallelism());
+const COPIERS = 2;
 
 export interface TableOptions extends Pick<TableLoad, 'definition' | 'legs' | 'known'> {
   /** Null for a core log, and if the mirror is read-only. */

@@ -19,11 +19,12 @@ import {
   splitAtBlocks,
 } from '../files/allocation.ts';
 import { beginFallocate, endFallocate } from '../files/cached-reads.ts';
-import { type ReadCalls, readUncached } from '../files/uncached-reads.ts';
+import { type ReadCalls, readDirect, readUncached } from '../files/uncached-reads.ts';
 import { isShort } from '../leg-ends.ts';
 import {
   fadviseSync,
   fallocateSync,
+  isPageAligned,
   pageAlignedBuffer,
   preadSync,
   pwriteSync,
@@ -156,10 +157,25 @@ function readFully(leg: WatchedLeg, into: Uint8Array, at: number): IoError | nul
 function readDevice(leg: WatchedLeg, into: Uint8Array, at: number): IoError | null {
   if (leg.device.traits.inMemory) return readFully(leg, into, at);
   let failure: IoError | null = null;
-  readUncached(blockingCalls(leg), leg.device, into, leg.offsetBytes + at, (error) => {
+  const done: Done = (error) => {
     failure = error;
-  });
+  };
+  const position = leg.offsetBytes + at;
+  if (isDirectDiskRead(leg, into, position)) {
+    readDirect(blockingCalls(leg), leg.device, into, position, done);
+  } else readUncached(blockingCalls(leg), leg.device, into, position, done);
   return failure ?? checkEnd(leg, at);
+}
+
+/** Unlike a file system, a disk never serves a direct read from the page cache. */
+function isDirectDiskRead(
+  { device, direct }: CopyLeg,
+  into: Uint8Array,
+  position: number,
+): boolean {
+  if (direct === null || device.kind !== 'block') return false;
+  const { blockBytes } = direct;
+  return position % blockBytes === 0 && into.length % blockBytes === 0 && isPageAligned(into);
 }
 
 function blockingCalls({ call }: WatchedLeg): ReadCalls {

@@ -355,8 +355,11 @@ class PieceCopier {
     // After a failed flush the page cache may show data that is not on the device.
     const results = yield readOperations(leg, stored, current, { uncached: true });
     const isRead = firstError(results) === null;
+    // After a crash most pieces are equal, and one comparison is cheaper than one for each block.
+    const isSame = isRead && Buffer.compare(data, current) === 0;
     const equal = stored.filter((from, to) => {
       if (!filled.has(from)) return isRead && areZeroes(current, from, to);
+      if (isSame) return true;
       return isRead && Buffer.compare(data.subarray(from, to), current.subarray(from, to)) === 0;
     });
     release(buffer, results);

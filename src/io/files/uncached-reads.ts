@@ -5,10 +5,10 @@
  *   read with O_DIRECT        some file systems refuse it; others accept it and use the cache, such as
  *                             ext4 with data=journal or encryption, and btrfs for compressed data
  *
- * Each read opens the device again, read-only, so the descriptor of the backend keeps its mode and its
- * lock (file-locks.ts). Linux first writes the dirty pages of the range, so the result includes all
- * writes that have ended. An unreadable sector fails only the direct reads that include it; through
- * the page cache it fails its whole folio.
+ * Each read but `readDirect` opens the device again, read-only, so the descriptor of the backend keeps
+ * its mode and its lock (file-locks.ts). Linux first writes the dirty pages of the range, so the result
+ * includes all writes that have ended. An unreadable sector fails only the direct reads that include it;
+ * through the page cache it fails its whole folio.
  *
  * Checks, verifications and the salvage of sectors all read this way. They get no read-ahead, and
  * caches below the leg stay, such as that of ZFS or of a loop device's file.
@@ -77,6 +77,22 @@ export function readUncached(
       });
     }),
   );
+}
+
+/**
+ * Reads through the descriptor of a disk that uses direct I/O, without a copy. `into` starts at a page,
+ * and has whole blocks.
+ */
+export function readDirect(
+  calls: ReadCalls,
+  device: ReadDevice,
+  into: Uint8Array,
+  position: number,
+  done: Done,
+): void {
+  const buffer = Buffer.from(into.buffer, into.byteOffset, into.length);
+  const { fd, blockBytes } = device;
+  readParts({ calls, device, buffer, fd, blockBytes }, into, position, done);
 }
 
 /**

@@ -283,6 +283,10 @@ export function pageAlignedBuffer(length: number): Buffer {
   return buffer.subarray(start, start + length);
 }
 
+export function isPageAligned(bytes: Uint8Array): boolean {
+  return libc().address(bytes) % BigInt(systemPageBytes()) === 0n;
+}
+
 /** A copy of `bytes` that direct I/O accepts. */
 export function pageAlignedCopy(bytes: Uint8Array): Buffer {
   const copy = pageAlignedBuffer(bytes.length);

@@ -100,6 +100,33 @@ for (const [type, options] of [
   });
 }
 
+testUnless(noLoopDevices)(
+  'a copier does not open a disk again that it uses with direct I/O',
+  () => {
+    const disk = attachLoop(scratchFile(scratchDirectory(), 'disk', DATA.length));
+    const place = { device: openLeg(disk), offsetBytes: byteCount(0) };
+    fs.writeSync(place.device.fd, DATA, 0, DATA.length, 0);
+    const [direct] = enableDirectIo([place], []);
+    const access = new DescriptorAccess([{ ...place, direct, end: null }], (_, call) => call());
+    const open = vi.spyOn(fs, 'openSync');
+    onTestFinished(() => open.mockRestore());
+    const read = (offset: number, into: Uint8Array): void => {
+      const done = vi.fn();
+      const where = { leg: legIndex(0), offset: byteOffset(offset) };
+      access.submit({ kind: 'read', ...where, into, uncached: true }, done);
+      expect(done).toHaveBeenCalledWith(null);
+      expect(Buffer.from(into)).toEqual(DATA.subarray(offset, offset + into.length));
+    };
+    const buffer = access.take().data(2 * LENGTH);
+    read(OFFSET, buffer.subarray(LENGTH));
+    expect(open).not.toHaveBeenCalled();
+    // Direct I/O would refuse each of these.
+    read(OFFSET + 1, buffer);
+    read(OFFSET, buffer.subarray(0, 100));
+    read(OFFSET, buffer.subarray(1, 1 + LENGTH));
+  },
+);
+
 test('an uncached read returns unflushed writes, and keeps the lock', async () => {
   const file = scratchFile(scratchDirectory(), 'leg.img', DATA.length);
   const device = openLeg(file);
