@@ -40,7 +40,7 @@ const IMPORTS: Readonly<Record<string, readonly string[]>> = {
   daemon: [...CLUSTER, ...NBD, ...PARTS],
   store: [...CLUSTER, ...PARTS, 'daemon'],
   mirror: [...PARTS, 'backup', 'daemon', 'nbd', 'nbd/protocol', 'store'],
-  setup: [...CLUSTER, ...PARTS, 'daemon', 'mirror', 'store'],
+  setup: [...CLUSTER, ...PARTS, 'daemon', 'mirror', 'nbd', 'store'],
   'index.ts': [CONTROL, 'engine', 'forensics', 'mirror'],
   tui: [CONTROL, 'engine', 'forensics', ...STATUS],
   cli: [...PARTS, SIMULATOR, 'backup', 'cluster', 'daemon', 'mirror', 'nbd', 'setup', 'tui'],

@@ -4,7 +4,6 @@
  *   all checks ─▶ keys ─▶ etcd ─▶ servers of the legs ─▶ mirrors of a dead machine ─▶ delete the file
  */
 
-import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { isIP } from 'node:net';
 import path from 'node:path';
 import {
@@ -13,12 +12,10 @@ import {
   type Machine,
   type Membership,
 } from '../cluster/setup/machine-files.ts';
-import { type Advice, command, retry, step } from '../core/advice.ts';
+import { type Advice, command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
-import { type ByteCount, byteCount } from '../core/units.ts';
-import { refuseBackupFile } from '../io/identity/backup-files.ts';
-import { checkNewFiles, createFiles, type NewFile } from '../io/open/create-files.ts';
-import { closeDevices, type DeviceRequest, openDevices } from '../io/open/open-device.ts';
+import type { ByteCount } from '../core/units.ts';
+import { createFiles } from '../io/open/create-files.ts';
 import { removeQuietly, replaceFile } from '../state-dir/write-file.ts';
 import { returnedKey } from '../store/etcd/membership.ts';
 import { obtainVote, storeTicket } from './add-machine.ts';
@@ -27,8 +24,9 @@ import { commitToCluster } from './change-members.ts';
 import { withEtcd } from './cluster-etcd.ts';
 import { type ChangeMirror, inheritMirrors } from './inherit-mirrors.ts';
 import { type JoinFile, readJoinFile } from './join-file.ts';
-import { formatLegVariables, type OwnLeg, refuseUnwritablePath } from './service-files.ts';
-import { enableUnit, requireFreePort, requireUnits, tryListening } from './services.ts';
+import { checkNewLegs, lastingNameOf } from './own-legs.ts';
+import { formatLegVariables, type OwnLeg } from './service-files.ts';
+import { enableUnit, findWildcard, requireFreePort, requireUnits } from './services.ts';
 import { askForAdmission, hasMemberData, installMember, startMember } from './start-member.ts';
 import {
   alreadyMember,
@@ -159,17 +157,6 @@ function legNameOf({ host }: Membership, { number }: OwnLeg): string {
   return number === 1 ? host : `${host}/leg${number}`;
 }
 
-const BY_ID = '/dev/disk/by-id';
-
-/** After the next boot, /dev/sdb may be another disk. */
-export function lastingNameOf(file: string): string {
-  if (path.dirname(file) !== '/dev' || !existsSync(BY_ID)) return file;
-  // That link follows from the content, which all legs have.
-  const names = readdirSync(BY_ID).filter((name) => !name.startsWith('lvm-pv-'));
-  const links = names.sort().map((name) => path.join(BY_ID, name));
-  return links.find((link) => existsSync(link) && realpathSync(link) === file) ?? file;
-}
-
 /** Returns the address on which the servers listen. */
 async function checkMachine(
   { id, host, port }: Membership,
@@ -188,45 +175,4 @@ async function checkMachine(
     await requireFreePort(listen, port + 1);
   }
   return listen;
-}
-
-async function findWildcard(): Promise<string> {
-  return (await tryListening('::', 0)) === null ? '::' : '0.0.0.0';
-}
-
-/** The service of a leg cannot write there, or the next boot empties it. */
-const UNFIT_DIRECTORY = /^\/(usr|boot|efi|etc|run)\//;
-
-/** Returns the images to create. Serving a leg does not change its data, so nothing is asked. */
-function checkNewLegs(site: Site, legs: readonly string[], sizeBytes: ByteCount | null): NewFile[] {
-  const images: NewFile[] = [];
-  const devices: DeviceRequest[] = [];
-  for (const file of legs) {
-    refuseUnwritablePath(file);
-    refuseBackupFile(file);
-    if (UNFIT_DIRECTORY.test(file)) {
-      const message = `leg ${file} is in a directory of the system`;
-      throw new MirrorError('USAGE', message, { path: file }, 'use a disk, or a file in /var/lib');
-    }
-    if (existsSync(file)) {
-      devices.push({
-        role: 'leg',
-        path: file,
-        access: 'write',
-        offsetBytes: byteCount(0),
-        lengthBytes: null,
-      });
-    } else if (sizeBytes === null) {
-      const hint = [step('check the path'), retry('to create an image', command`--size SIZE`)];
-      throw new MirrorError('LEG_NOT_FOUND', `leg ${file} does not exist`, { path: file }, hint);
-    } else {
-      images.push({ path: file, sizeBytes });
-    }
-  }
-  if (sizeBytes !== null && devices.length > 0 && images.length === 0) {
-    throw new MirrorError('USAGE', 'the leg exists, and is served as a whole', {}, 'omit --size');
-  }
-  closeDevices(openDevices(devices));
-  checkNewFiles(images, site.paths.stateDir);
-  return images;
 }

@@ -22,8 +22,9 @@ import { findConversion } from '../state-dir/conversion-file.ts';
 import { readDefinition } from '../state-dir/definition-file.ts';
 import { findStateFile } from '../state-dir/state-file.ts';
 import { StoredMirror } from '../store/etcd/stored-mirror.ts';
-import { lastingNameOf, numberLegs, planJoin } from './join-cluster.ts';
+import { numberLegs, planJoin } from './join-cluster.ts';
 import { setClusterLease } from './legs-by-host.ts';
+import { lastingNameOf } from './own-legs.ts';
 import { disableUnit } from './services.ts';
 import { readMachine, type SetupPlan, type Site, writeMachine } from './this-machine.ts';
 

@@ -35,7 +35,8 @@ import type { MirrorDefinition } from '../schema/definition.ts';
 import { parseNbdUri } from '../schema/nbd-uri.ts';
 import { readMirrors, withEtcd } from './cluster-etcd.ts';
 import type { ChangeMirror } from './inherit-mirrors.ts';
-import { lastingNameOf, planJoin } from './join-cluster.ts';
+import { planJoin } from './join-cluster.ts';
+import { lastingNameOf } from './own-legs.ts';
 import { disableUnit, tryListening } from './services.ts';
 import {
   readMachine,

@@ -16,11 +16,22 @@ import type { FirstStart } from './admit-member.ts';
 const HEADING = '# Written by mirrorctl cluster.';
 
 /** Between double quotes, only these four characters are special (systemd.exec(5), EnvironmentFile=). */
-function formatVariables(variables: Readonly<Record<string, string>>): string {
+export function formatVariables(
+  variables: Readonly<Record<string, string>>,
+  heading: string = HEADING,
+): string {
   const lines = Object.entries(variables).map(
     ([name, value]) => `${name}="${value.replaceAll(/["\\`$]/g, '\\$&')}"`,
   );
-  return [HEADING, ...lines, ''].join('\n');
+  return [heading, ...lines, ''].join('\n');
+}
+
+/** Reads what `formatVariables` has written. */
+export function parseVariables(text: string): Record<string, string> {
+  const lines = [...text.matchAll(/^(\w+)="(.*)"$/gm)];
+  return Object.fromEntries(
+    lines.map(([, name, value = '']) => [name, value.replaceAll(/\\(.)/g, '$1')]),
+  );
 }
 
 export function formatEtcdVariables(

@@ -16,12 +16,16 @@ export function adviseOnUnit(unit: string): Advice {
 }
 
 /** Throws SETUP_FAILED. */
-export async function requireUnits(site: Site): Promise<void> {
+export async function requireUnits(
+  site: Site,
+  unit: string = ETCD_UNIT,
+  subject: string = 'a cluster',
+): Promise<void> {
   const hint = [
-    step('a cluster needs systemd and the units of mirrorctl'),
+    step(`${subject} needs systemd and the units of mirrorctl`),
     step('install the Debian package, or run packaging/install-units of the npm package'),
   ];
-  await runForSetup(site, 'systemctl', ['cat', ETCD_UNIT], hint);
+  await runForSetup(site, 'systemctl', ['cat', unit], hint);
 }
 
 export async function enableUnit(site: Site, unit: string): Promise<void> {
@@ -48,6 +52,11 @@ export async function tryListening(host: string, port: number): Promise<string |
   } catch (cause) {
     return reasonOf(cause);
   }
+}
+
+/** The address that stands for all interfaces. */
+export async function findWildcard(): Promise<string> {
+  return (await tryListening('::', 0)) === null ? '::' : '0.0.0.0';
 }
 
 /** Throws LISTEN_FAILED. */

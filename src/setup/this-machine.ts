@@ -1,4 +1,4 @@
-/** The machine on which a `cluster` command runs: its rights, its record, and its programs. */
+/** The machine on which a command sets up services: its rights, its record, and its programs. */
 
 import { chmodSync, mkdirSync } from 'node:fs';
 import {
@@ -37,13 +37,13 @@ export interface SetupPlan {
 }
 
 /** The units run as root, with its state directory. Throws NOT_PERMITTED or USAGE. */
-export function requireSystem({ files, paths, caller }: Site): void {
+export function requireSystem({ files, paths, caller }: Site, subject: string = 'a cluster'): void {
   if (files.directory !== CONFIG_DIRECTORY) return;
   if (caller.uid !== 0) {
-    throw new MirrorError('NOT_PERMITTED', 'only root can set up a cluster', {}, 'run it as root');
+    throw new MirrorError('NOT_PERMITTED', `only root can set up ${subject}`, {}, 'run it as root');
   }
   if (paths.stateDir === SYSTEM_PATHS.stateDir) return;
-  const message = `the services of a cluster use the state directory ${SYSTEM_PATHS.stateDir}`;
+  const message = `the services of ${subject} use the state directory ${SYSTEM_PATHS.stateDir}`;
   throw new MirrorError('USAGE', message, {}, 'omit --state-dir, and unset MIRRORCTL_STATE_DIR');
 }
 

@@ -38,6 +38,7 @@ testUnless(missing('systemd-analyze'))('systemd accepts the installed units', ()
     'mirrorctl-alert.timer',
     'mirrorctl-etcd.service',
     'mirrorctl-leg@1.service',
+    'mirrorctl-serve@b.service',
     ...UNITS.map((one) => one.replace('@', '@m')),
   ];
   const env = { ...process.env, SYSTEMD_UNIT_PATH: `${units}:` };

@@ -1,11 +1,13 @@
 /**
  * `mirrorctl leg serve PATH`: serves a file or disk over NBD, as a leg of a mirror on another host,
- * until a signal.
+ * until a signal. With `--enable`, a service does that; see setup/enable-leg.ts.
  */
 
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { type EtcdAccess, findEtcdAccess } from '../../cluster/etcd/etcd-access.ts';
+import { filesOf } from '../../cluster/setup/machine-files.ts';
+import { formatStep } from '../../core/advice.ts';
 import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { parseSize } from '../../core/sizes.ts';
@@ -29,7 +31,7 @@ import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, legPaths, makeRuntimeDirectory } from '../../state-dir/paths.ts';
 import { ownPathsFor } from '../args/find-mirror.ts';
 import { refuseBareDevice } from '../args/other-tools.ts';
-import type { Flags, FlagTable, Input } from '../args/parse-arguments.ts';
+import { type Flags, type FlagTable, type Input, usageError } from '../args/parse-arguments.ts';
 import { readSettingFlags, settingFlags } from '../args/setting-flags.ts';
 import type { Command } from '../command.ts';
 import type { Environment } from '../environment.ts';
@@ -39,7 +41,7 @@ import {
   printExports,
   WITH_DETACH,
 } from '../output/announce-serving.ts';
-import { printNotes } from '../output/print-answer.ts';
+import { printAnswer, printNotes } from '../output/print-answer.ts';
 
 export const TLS_FLAGS: FlagTable = settingFlags(['tls-certificates', 'tls-psk', 'plain']);
 
@@ -66,20 +68,29 @@ export const command: Command = {
     ...TLS_FLAGS,
     direct: { help: 'bypass the page cache (O_DIRECT); needs io_uring' },
     detach: { help: 'run in the background' },
+    enable: {
+      help: 'serve it now and at each boot, as mirrorctl-serve@NAME.service; needs root and systemd',
+    },
   },
   changes: false,
   dashboard: { always: ['--detach'], usual: ['--listen'] },
   examples: [
     { words: 'mirrorctl leg serve /srv/b.img --size 100G', does: 'create b.img and serve it' },
     { words: 'mirrorctl leg serve /dev/sdb --name b', does: 'serve a disk' },
+    {
+      words: 'mirrorctl leg serve /dev/sdb --name b --enable',
+      does: 'make a key, and serve the disk to another machine at each boot',
+    },
   ],
   notes: [
     'Prints the URI of the leg, which other commands accept in place of a path.',
     'One mirror at a time can use the leg, or one client of another kind. Others are refused until all connections of the first one are closed.',
+    'With --enable, the key is /etc/mirror-HOST.psk unless an option of TLS or --plain says otherwise. A key that does not exist is made. A further leg gets a free port from 10820 on. The command can be repeated.',
   ],
 
   async run(environment, input, flags) {
     const request = requestFrom(environment, input, flags);
+    if (flags.has('enable')) return await enableService(environment, flags, request);
     const { paths, name } = request;
     const parent = findParent(paths, name, 'serve');
     if (!flags.has('detach')) environment.protectProcess?.();
@@ -158,6 +169,48 @@ function standardAddresses(environment: Environment, flags: Flags): ListenAddres
   const found = certificates === null ? null : { certificates, pskFile: null };
   const tls = tlsFrom(environment, flags) ?? found;
   return tls === null && !flags.has('plain') ? null : [{ host: '', port: NBD_PORT, tls }];
+}
+
+/** Leaves the leg to a service of systemd. */
+async function enableService(
+  environment: Environment,
+  flags: Flags,
+  { path: file, name, sizeBytes, direct = false }: ServeRequest,
+): Promise<ExitCode> {
+  if (flags.has('log')) {
+    const hint = 'omit --log; the legs of a cluster get their services from `cluster join --leg`';
+    throw usageError('--enable is not for a log in etcd', hint);
+  }
+  const pairs = readSettingFlags(settingFlags(['listen']), flags, environment.cwd);
+  const [address = null, ...others] = settingsOf(pairs).listen;
+  if (others.length > 0 || (address !== null && ('unix' in address || address.port === 0))) {
+    const hint = 'give --listen tcp:HOST:PORT once, or omit it';
+    throw usageError('the service of a leg listens at one fixed TCP address', hint);
+  }
+  const site = {
+    files: filesOf(environment.env),
+    paths: ownPathsFor(environment, flags),
+    caller: environment,
+  };
+  const { enableLeg } = await import('../../setup/enable-leg.ts');
+  const { uri, unit, steps, advice } = await enableLeg(site, {
+    path: file,
+    name,
+    isNamed: flags.has('name'),
+    sizeBytes,
+    address,
+    tls: tlsFrom(environment, flags),
+    isPlain: flags.has('plain'),
+    direct,
+  });
+  const next = advice.map(formatStep);
+  const lines = [
+    ...steps.map((one) => `done: ${one}`),
+    `serving ${uri}`,
+    ...next.map((one, index) => `${index === 0 ? 'next:' : '     '} ${one}`),
+  ];
+  printAnswer(environment, flags, { serving: uri, unit, steps, next }, lines.map(printable));
+  return EXIT.ok;
 }
 
 /** Serves the leg until a signal arrives. */
