@@ -55,6 +55,33 @@ export function servicesIn(paths: StatePaths): ServiceOf {
 /** The options of `activate` whose effect lasts beyond the activation. */
 const LASTING: CommandWords = ['--source', '--yes', '--read-write', '--accept-log', '--init-log'];
 
+/** Advice has this option, right after the name, only for a mirror with `degraded=no`. */
+export const WITHOUT_LEG: CommandWords = command`--degraded auto`;
+
+const withoutDegraded = (options: CommandWords): CommandWords =>
+  startsWith(options, WITHOUT_LEG) ? options.slice(WITHOUT_LEG.length) : options;
+
+/** The commands that start the service as if `activate` had `options`. */
+function startWith(name: string, unit: string, options: CommandWords): CommandWords[] {
+  const once = [
+    command`mirrorctl activate ${name} ${options} --detach`,
+    command`mirrorctl deactivate ${name} --yes`,
+  ];
+  const start = command`systemctl start ${unit}`;
+  // The daemon reads this setting only when it starts.
+  const startAlone = [
+    command`mirrorctl set ${name} degraded=auto`,
+    start,
+    command`mirrorctl set ${name} degraded=no`,
+  ];
+  return [
+    // The service may be trying again each second.
+    command`systemctl stop ${unit}`,
+    ...(withoutDegraded(options).length === 0 ? [] : once),
+    ...(startsWith(options, WITHOUT_LEG) ? startAlone : [start]),
+  ];
+}
+
 /** Returns `way` itself if it has no activation that the service can take over. */
 function throughService(way: Step, serviceOf: ServiceOf): Step {
   const { sentence, commands } = way;
@@ -62,8 +89,8 @@ function throughService(way: Step, serviceOf: ServiceOf): Step {
   const [, , name, ...given] = commands[at] ?? [];
   if (typeof name !== 'string' || commands.some(([program]) => program === 'systemctl')) return way;
   const options = given.filter((word) => word !== '--detach');
-  const lasts = options.every(
-    (word, index) => LASTING.includes(word) || options[index - 1] === '--source',
+  const lasts = withoutDegraded(options).every(
+    (word, index, words) => LASTING.includes(word) || words[index - 1] === '--source',
   );
   const service = lasts ? serviceOf(name) : null;
   if (service === null) return way;
@@ -73,12 +100,7 @@ function throughService(way: Step, serviceOf: ServiceOf): Step {
   const start =
     options.length === 0
       ? [command`systemctl ${isRestart ? 'restart' : 'start'} ${unit}`]
-      : [
-          command`systemctl stop ${unit}`,
-          command`mirrorctl activate ${name} ${options} --detach`,
-          command`mirrorctl deactivate ${name} --yes`,
-          command`systemctl start ${unit}`,
-        ];
+      : startWith(name, unit, options);
   return {
     ...step(sentence, ...before, ...start, ...commands.slice(at + 1)),
     returnsToBackup: way.returnsToBackup,

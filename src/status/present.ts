@@ -9,7 +9,12 @@ import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { stepToBackup, withWayToBackup } from './backup-advice.ts';
 import type { Diagnosis } from './diagnose.ts';
 import type { Observation } from './observation.ts';
-import { quietHeadline, withInjectedFaults, withPreparation } from './problem-texts.ts';
+import {
+  quietHeadline,
+  withInjectedFaults,
+  withPreparation,
+  withRefusedStart,
+} from './problem-texts.ts';
 import { PROBLEM_WORDS } from './problem-words.ts';
 import type { RiskCause, Safety } from './safety.ts';
 import {
@@ -37,7 +42,8 @@ export function present(
   { problems, safety, copies }: Diagnosis,
 ): Pick<MirrorStatus, 'verdict' | 'attention' | 'advice'> {
   const { legs } = seen.definition;
-  const [problem, shown] = describeMostUrgent(seen, problems);
+  const [problem, urgent] = describeMostUrgent(seen, problems);
+  const shown = withRefusedStart(seen, urgent);
   const { attention, advice } = wordAttention(withInjectedFaults(seen, withDisk(seen, shown)));
   const usual = problem === null ? quietHeadline(seen) : PROBLEM_WORDS[problem].headline;
   const isDiverged = seen.legs[shown.leg ?? -1]?.fault === 'diverged';

@@ -63,6 +63,7 @@ import type {
 } from './observation.ts';
 import { countDone, findDisconnectedLeg, findLatePlaces } from './observe-active.ts';
 import { staleBytesOn } from './stale-bytes.ts';
+import { withStartAlone } from './start-alone.ts';
 import type { ProblemText } from './verdict/verdict-words.ts';
 
 /** `12 MiB (3 regions) out of sync` */
@@ -290,6 +291,21 @@ export function unusableLegAttention(seen: InactiveObservation): ProblemText | n
   };
 }
 
+/** For an inactive mirror that `degraded=no` keeps from starting. `shown`: its most urgent problem. */
+export function withRefusedStart(seen: Observation, shown: ProblemText): ProblemText {
+  if (seen.source !== 'store' || !seen.needsAllLegs || seen.silentDaemon !== null) return shown;
+  const { definition, faults, plan } = seen;
+  const leg = faults.findIndex((fault) => fault !== null);
+  if (leg < 0) return shown;
+  if (!plan.ok || !hasUsablePrimary(seen))
+    return { ...shown, action: withStartAlone(definition, shown.action, 'lacks-source') };
+  const status = `leg ${definition.legs[leg]?.path} ${faults[leg]?.text}`;
+  const action = withStartAlone(definition, shown.action, 'starts');
+  if (shown.leg === leg)
+    return { ...shown, action, headline: 'The mirror cannot start without LEG' };
+  return { ...shown, action, status: shown.status === '' ? status : `${shown.status}; ${status}` };
+}
+
 function headlineOfFault(
   { definition, faults, changedLegs }: InactiveObservation,
   leg: number,
@@ -339,7 +355,12 @@ function restoreOrReplace(seen: InactiveObservation, leg: number, other: Advice)
     const rescue = isOnlyCopy ? [step('to copy what it can still read: ', activate)] : [];
     return [...actionForDeadDisk(place), ...rescue];
   }
-  return [step(`restore ${quoted(place.path)}`), ...other, ...actionIfMoved(definition.name)];
+  // The mirror waits for the leg, so say what there is to restore.
+  const isAwaited = seen.needsAllLegs && faults[leg]?.code === 'unreachable';
+  const restore = isAwaited
+    ? step(`check the server of ${quoted(place.path)}, and the network`)
+    : step(`restore ${quoted(place.path)}`);
+  return [restore, ...other, ...actionIfMoved(definition.name)];
 }
 
 /** The activation is refused until the administrator names a leg. */

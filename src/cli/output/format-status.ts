@@ -56,6 +56,7 @@ import {
 } from '../../status/format-peers.ts';
 import { findMachines, isTrial, summarizeOutcomes } from '../../status/machines.ts';
 import { formatProtection, protectionsOf } from '../../status/protections.ts';
+import { overrulesDegraded } from '../../status/start-alone.ts';
 import { unknownVerdict } from '../../status/verdict/verdict-words.ts';
 import { formatCheckStatus } from './format-check.ts';
 import { formatShare, speedParts } from './progress.ts';
@@ -178,18 +179,21 @@ function waitingLines({ waiting, attention }: ObservedStatus): string[] {
   ];
 }
 
-/** Null unless a daemon is missing. */
+/** Null unless a daemon is missing, and the advice has no other way to start it. */
 export function startCommandOf(status: ObservedStatus): string | null {
-  const { name, active, waiting, shouldBeActive, service } = status;
-  if (active || waiting !== null || (!shouldBeActive && service === null)) return null;
+  const { name, service, advice } = status;
+  if (!lacksDaemon(status) || overrulesDegraded(advice)) return null;
   return service === null ? `mirrorctl activate ${name} --detach` : `systemctl start ${service}`;
 }
 
+const lacksDaemon = ({ active, waiting, shouldBeActive, service }: ObservedStatus): boolean =>
+  !active && waiting === null && (shouldBeActive || service !== null);
+
 function deadDaemonLines(status: ObservedStatus): string[] {
+  if (!lacksDaemon(status)) return [];
   const start = startCommandOf(status);
-  if (start === null) return [];
   const state = status.shouldBeActive ? 'has died or not started' : 'was stopped';
-  return [labelled('daemon', `${state}; to start it: ${start}`)];
+  return [labelled('daemon', start === null ? state : `${state}; to start it: ${start}`)];
 }
 
 function incidentLines({ name, incidents }: MirrorStatus): string[] {

@@ -4,7 +4,7 @@
  */
 
 import os from 'node:os';
-import { type CommandWords, command, step, withRetriesAs } from '../../core/advice.ts';
+import { type Advice, type CommandWords, command, step, withRetriesAs } from '../../core/advice.ts';
 import { attempt, EXIT, expected, MirrorError } from '../../core/errors.ts';
 import { type Condition, conditionOf, withoutDaemon } from '../../daemon/events/alert-text.ts';
 import { Alerts } from '../../daemon/events/alerts.ts';
@@ -29,6 +29,7 @@ import { refuseForeignState } from '../../state-dir/paths.ts';
 import { isStateReadOnly, readOnlyStateError } from '../../state-dir/read-only-state.ts';
 import { findEnabledService } from '../../state-dir/service-unit.ts';
 import { readSettings } from '../../state-dir/settings-file.ts';
+import { overrulesDegraded } from '../../status/start-alone.ts';
 import { unknownVerdict } from '../../status/verdict/verdict-words.ts';
 import { ANSWER_MS_MAX, askWaiting, isServedHere } from '../daemon-connection.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -281,7 +282,7 @@ function explainMissingDaemon(
 ): Condition | null {
   if (status instanceof MirrorError) return withoutDaemon(status.message, status.advice);
   const { waiting, active, pid, health, attention, verdict } = status;
-  if (waiting !== null) return explainWait(waiting, verdict);
+  if (waiting !== null) return explainWait(withWayToStart(waiting, status), verdict);
   if (pid !== null) {
     return health === 'unknown' ? withoutDaemon(attention.status, status.advice, verdict) : null;
   }
@@ -293,10 +294,20 @@ function explainMissingDaemon(
     obstacle?.message ?? '',
   ];
   const action = [
-    ...(obstacle?.advice ?? [step('', command`mirrorctl activate ${name} --detach`)]),
+    ...(obstacle?.advice ?? adviseOnStart(status)),
     step('to end these alerts: ', command`mirrorctl deactivate ${name}`),
   ];
   return withoutDaemon(cause.filter((text) => text !== '').join('; '), action, verdict);
+}
+
+/** An activation that waits for all legs does not know whether it could start alone. */
+function withWayToStart(waiting: WaitingActivation, { advice }: ObservedStatus): WaitingActivation {
+  return overrulesDegraded(advice) ? { ...waiting, advice } : waiting;
+}
+
+function adviseOnStart({ name, advice }: ObservedStatus): Advice {
+  if (overrulesDegraded(advice)) return advice;
+  return [step('', command`mirrorctl activate ${name} --detach`)];
 }
 
 async function sendIfDue(

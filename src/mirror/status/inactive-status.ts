@@ -6,7 +6,7 @@
 
 import { command, step } from '../../core/advice.ts';
 import { type ByteRanges, bytesIn, withoutBytes } from '../../core/byte-ranges.ts';
-import { attempt } from '../../core/errors.ts';
+import { attempt, tryOrNull } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { legIndex } from '../../core/units.ts';
 import { withTakenPaths } from '../../daemon/disk-names.ts';
@@ -32,6 +32,7 @@ import { HealthFile, TroubleFile } from '../../state-dir/health-file.ts';
 import { isLockedByCommand } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { findRollback } from '../../state-dir/rollback-file.ts';
+import { readSettings } from '../../state-dir/settings-file.ts';
 import { findStateFile } from '../../state-dir/state-file.ts';
 import { buildStatus, checksumErrorsIn } from '../../status/build-status.ts';
 import type { DamagedMirror } from '../../status/damage-advice.ts';
@@ -92,6 +93,7 @@ function observeInactive(
     dirtyRegions: null,
     recoveringRegions: active ? null : 0,
     ...legs,
+    needsAllLegs: tryOrNull(() => readSettings(paths, definition).degraded) === 'no',
     staleLegs,
     touchedLegs: facts.touched?.legs ?? [],
     canServe: legs.canServe && !lostData?.isBackupNewest,

@@ -23,6 +23,7 @@ import { BackupFile, TroubleFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
+import { degradedError } from '../refuse-degraded.ts';
 import { ActiveEtcdStore } from './active-etcd-store.ts';
 import { allowWrites, resetSharedLog } from './change-shared-mirror.ts';
 import { examineSharedLegs, findServed } from './examine-shared-legs.ts';
@@ -121,7 +122,8 @@ async function acquire(
   const session = await openSession(known, request, wait);
   try {
     const [missingLeg] = session.table.missing.values();
-    if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;
+    if (degraded === 'no' && missingLeg !== undefined)
+      throw degradedError(request, known, missingLeg, 'starts');
     await new RollbackHold(request.paths, session.stored).admitSession();
     const backups = backupsOf(session.table.definition);
     await takeBackups(backups, session.stored);
@@ -153,7 +155,8 @@ async function predict(
   const isTaken = (leg: number): boolean => leg === named && legs.verdicts[leg] !== null;
   const missing = new Map([...legs.missing].filter(([leg]) => !isTaken(leg)));
   const [missingLeg] = missing.values();
-  if (request.degraded === 'no' && missingLeg !== undefined) throw missingLeg;
+  if (request.degraded === 'no' && missingLeg !== undefined)
+    throw degradedError(request, definition, missingLeg, 'starts');
   if (named !== null && missing.has(named)) throw missing.get(named);
   const predicted = predictActivation(log, definition, legs, named);
   const plan = request.mode === 'shared' ? { ...predicted, voters: 0 } : predicted;

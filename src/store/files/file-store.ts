@@ -69,9 +69,12 @@ export class FileStore implements MirrorStore {
       throw new MirrorError('USAGE', message, {}, hint);
     }
     const { prepareActivation } = await import('./prepare-activation.ts');
+    const { whileAwaitingLegs } = await import('./await-legs.ts');
     const unknownLegs =
       request.source === null ? [] : await findUnknownLegs(this.#paths, this.#definition);
-    const prepared = await prepareActivation(request, lock).catch((error) => this.#explain(error));
+    const prepared = await whileAwaitingLegs(request, this.#definition, (awaiting) =>
+      prepareActivation(awaiting, lock).catch((error) => this.#explain(error)),
+    );
     if (request.readOnly ?? this.#definition.readOnly)
       return { ...prepared, notes: [...prepared.notes, ...unknownLegs] };
     return { ...prepared, loss: joinLosses(...unknownLegs, prepared.loss) };

@@ -61,6 +61,7 @@ import { formatLossOfSums } from '../../status/damage-advice.ts';
 import { actionIfMoved } from '../../status/leg-problem.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
+import { degradedError } from '../refuse-degraded.ts';
 import { ActiveFileStore } from './active-file-store.ts';
 import { CHANGES_FILE } from './changes-file.ts';
 import { KeptFile } from './kept-file.ts';
@@ -338,24 +339,40 @@ function findSource(
 
 /** Adds what the legs and the log say. */
 async function completeInput(
-  { paths, name, degraded, confirmed, readOnly }: ActivationRequest,
+  request: ActivationRequest,
   stored: StoredInput,
   available: OpenedDevices,
   mayWrite: boolean,
 ): Promise<PlanInput> {
+  const { paths, name, degraded, confirmed, readOnly } = request;
   const { definition } = stored;
   const found = await recognizeOpenLegs(definition, available);
   const stateFile = stored.stateFile && recordLostData(stored.stateFile, found);
   if (mayWrite && stateFile !== null && stateFile !== stored.stateFile) {
     writeStateFile(paths, name, stateFile);
   }
-  const [missingLeg] = available.missing.values();
-  if (degraded === 'no' && missingLeg !== undefined) throw missingLeg;
   const logDevice = available.devices[definition.legs.length];
   const log = logDevice === undefined ? null : readLogArea(definition, logDevice);
   const hasNoClients = readClients(paths, name) === null;
   const isConfirmed = confirmed || readOnly === true;
-  return { ...stored, stateFile, log, found, confirmed: isConfirmed, hasNoClients };
+  const input = { ...stored, stateFile, log, found, confirmed: isConfirmed, hasNoClients };
+  if (degraded === 'no') refuseMissingLegs(request, input, available.missing);
+  return input;
+}
+
+/** Its advice depends on what an activation without these legs would do. */
+function refuseMissingLegs(
+  request: ActivationRequest,
+  input: PlanInput,
+  missing: OpenedDevices['missing'],
+): void {
+  const [first] = missing.values();
+  if (first === undefined) return;
+  const plan = attempt(() => planActivation(input));
+  if (!plan.ok) throw degradedError(request, input.definition, first, 'refused');
+  const source = attempt(() => refuseWithoutSource(input, plan.value, missing, 'auto'));
+  if (source.ok) throw degradedError(request, input.definition, first, 'starts');
+  throw degradedError(request, input.definition, source.error, 'lacks-source');
 }
 
 function recognizeOpenLegs(

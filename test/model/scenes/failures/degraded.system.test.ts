@@ -89,6 +89,48 @@ describe('a missing leg', () => {
     expect(await plan('--degraded', 'no')).toContain(`[${code}]`);
   });
 
+  test('keeps a mirror with degraded=no from starting, and the advice starts it', async () => {
+    await mirror.do('set', 'm', 'degraded=no');
+    away(legs[1]);
+    const advice = 'has taken over with that leg: mirrorctl activate m --degraded auto --detach';
+    expect(await plan()).toContain(advice);
+    const { attention, verdict } = await mirror.status();
+    expect(attention.action).toContain(advice);
+    expect(verdict.headline).toBe('The mirror cannot start without 1.img');
+    expect(await plan('--degraded', 'auto')).toContain('degraded: leg');
+    expect(await plan('--read-only')).toContain('degraded=no, add --degraded auto');
+  });
+
+  test('that was taken offline gets the same advice with degraded=no', async () => {
+    await mirror.do('set', 'm', 'degraded=no');
+    await mirror.do('leg', 'fail', 'm', '1');
+    const advice = 'mirrorctl activate m --degraded auto --detach';
+    expect(await plan()).toContain(advice);
+    expect((await mirror.status()).attention.action).toContain(advice);
+  });
+
+  test('is blamed on the option if the setting allows a start', async () => {
+    away(legs[1]);
+    expect(await plan('--degraded', 'no')).toContain('omit --degraded no');
+    expect((await mirror.status()).attention.action).not.toContain('--degraded');
+  });
+
+  test('that alone has all data is not given up by the advice to start alone', async () => {
+    away(legs[1]);
+    await mirror.activate();
+    await writeTo(2);
+    await mirror.do('deactivate', 'm');
+    await mirror.do('set', 'm', 'degraded=no');
+    back(legs[1]);
+    away(legs[0]);
+    for (const text of [await plan(), (await mirror.status()).attention.action]) {
+      expect(text).not.toContain('to start alone');
+      expect(text).toContain('mirrorctl activate m --degraded auto --source 1 --yes --detach');
+    }
+    const giveUp = ['-n', '--degraded', 'auto', '--source', '1', '--yes'];
+    await mirror.do('activate', 'm', ...giveUp);
+  });
+
   test('is replaced as the source by a leg that is in sync', async () => {
     await mirror.activate();
     await writeTo(4);

@@ -1,0 +1,49 @@
+/**
+ * The advice for a mirror that `degraded=no` keeps from starting, because a leg is missing. The error of
+ * the activation, the status and the alerts all take it from here.
+ */
+
+import { type Advice, command, type Step, startsWith, step } from '../core/advice.ts';
+import type { MirrorDefinition } from '../schema/definition.ts';
+import { WITHOUT_LEG } from '../state-dir/service-unit.ts';
+
+/** What an activation with `--degraded auto` would do. `refused`: for another reason than the leg. */
+export type StartAlone = 'starts' | 'lacks-source' | 'refused';
+
+const FORBIDDEN = 'degraded=no forbids a start without that leg';
+
+/** `advice`: for the missing leg. Its first step stays the first, because it needs no judgement. */
+export function withStartAlone(
+  { name, log }: Pick<MirrorDefinition, 'name' | 'log'>,
+  advice: Advice,
+  start: StartAlone,
+): Advice {
+  const ways = advice.map(withOption);
+  if (start === 'lacks-source') return ways;
+  const activate = command`mirrorctl activate ${name} ${WITHOUT_LEG}`;
+  // A log in etcd knows of each machine that has served the mirror.
+  const condition =
+    log.type === 'etcd'
+      ? ''
+      : ', which is safe unless another machine has taken over with that leg';
+  const alone =
+    start === 'starts'
+      ? step(`${FORBIDDEN}; to start alone${condition}: `, [...activate, '--detach'])
+      : step(`${FORBIDDEN}; to see what else prevents one: `, [...activate, '--dry-run']);
+  return ways.toSpliced(1, 0, alone);
+}
+
+/** Any other activation that is advised would be refused for the same leg. */
+function withOption(way: Step): Step {
+  const commands = way.commands.map((words) =>
+    startsWith(words, command`mirrorctl activate`) ? words.toSpliced(3, 0, ...WITHOUT_LEG) : words,
+  );
+  return { ...way, commands };
+}
+
+/** Whether `advice` comes from `withStartAlone`, so that a plain activation would fail. */
+export function overrulesDegraded(advice: Advice): boolean {
+  const words = advice.flatMap(({ commands }) => commands.flat());
+  // The second form is for a service; see state-dir/service-unit.ts.
+  return words.includes('--degraded') || words.includes('degraded=auto');
+}
