@@ -184,28 +184,30 @@ test('an image with data is mirrored as docs/existing-data.md shows', async () =
   await hosts.run('', 'cmp old.img new.img');
 });
 
-testUnless(missing('openssl') ?? missing('nbdcopy'))(
+// test/packaging/two-machines types these lines unchanged, under systemd.
+testUnless(missing('nbdcopy'))(
   'docs/remote-legs.md makes a mirror on two machines, fails over by hand, and back',
   async () => {
     const hosts = new Hosts();
-    const ports = await freePorts(2);
-    const addressOf = (host: string) => `127.0.0.1:${ports[Number(host.at(-1)) - 1]}`;
-    const local = (host: string, text: string) =>
-      hosts.localCommand(
-        text
-          .replaceAll(/@(host\d)\//g, (_, named) => `@${addressOf(named)}/`)
-          .replace('--size 4G', '--size 8M')
-          .replace(
-            /^systemctl enable --now leg-(\w)/,
-            'mirrorctl leg serve /srv/$1.img --tls-psk /etc/mirror.psk --detach',
-          ),
-        addressOf(host),
-      );
-    const run = async (steps: readonly Step[]) => {
-      for (const { host, command, output } of steps) {
+    const [port] = await freePorts(1);
+    const address = `127.0.0.1:${port}`;
+    const serve = 'mirrorctl leg serve /srv/b.img --size 4G --tls-psk /etc/mirror.psk --detach';
+    const withoutSystemd = (command: string) =>
+      command
+        .replace(
+          /^(mirrorctl leg serve .* --enable|systemctl enable --now mirrorctl-serve@b)/,
+          serve,
+        )
+        .replace(/^systemctl (enable --now|start) mirrorctl@m0/, 'mirrorctl activate m0 --detach')
+        .replace(/^(scp|systemctl stop) .*/, 'true')
+        .replace(' mail=root', '')
+        .replace('mirror-host2.psk', 'mirror.psk')
+        .replace('@host2/', `@${address}/`)
+        .replace('--size 4G', '--size 8M');
+    const follow = async (heading: string) => {
+      for (const { host, command } of exampleAfter('docs/remote-legs.md', heading)) {
         if (command.startsWith('systemctl disable')) await hosts.stopLegServer(host);
-        else
-          expect(`${await hosts.run(host, local(host, command))}\n`).toContain(local(host, output));
+        else await hosts.run(host, hosts.localCommand(withoutSystemd(command), address));
       }
     };
     const uri = (host: string) => `'nbd+unix:///m0?socket=${host}/state/run/m0.nbd'`;
@@ -213,16 +215,18 @@ testUnless(missing('openssl') ?? missing('nbdcopy'))(
       hosts.run(host, `echo ${host} | nbdcopy --flush - ${uri(host)}`);
     const firstLine = (file: string) => hosts.run('', `head -n 1 srv/${file}`);
 
-    const [setUp, prepare, failOver, ...failBack] = examplesOf(readDocument('docs/remote-legs.md'));
-    await run([...setUp, ...prepare]);
+    const makeKey = `(umask 077; echo mirror:${'ab'.repeat(32)} >/etc/mirror.psk)`;
+    await hosts.run('', hosts.localCommand(makeKey, address));
+    await follow('Set up two machines');
+    await follow('Start the mirror at boot');
     await write('host1');
     const { mirrors } = JSON.parse(await hosts.run('host1', 'mirrorctl status m0 --json'));
     await endProcess(mirrors[0].pid, 'SIGKILL');
-    await run(failOver);
+    await follow('Fail over by hand');
     expect(await firstLine('b.img')).toBe('host1');
     await write('host2');
     await hosts.run('host1', '! mirrorctl activate m0 --detach');
-    await run(failBack.flat());
+    await follow('Fail back');
     expect([await firstLine('a.img'), await firstLine('b.img')]).toEqual(['host2', 'host2']);
     await hosts.run('host1', 'mirrorctl wait m0 --until healthy');
     expect(await hosts.run('host1', 'mirrorctl set m0')).toMatch(/^degraded +no /m);
