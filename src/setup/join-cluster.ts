@@ -9,6 +9,7 @@ import path from 'node:path';
 import {
   findMachine,
   legPortOf,
+  legVariablesOf,
   type Machine,
   type Membership,
 } from '../cluster/setup/machine-files.ts';
@@ -88,7 +89,7 @@ async function planServices(
       createFiles(images, () => writeMachine(site, machine));
       if (joining !== null) await enter(site, joining, start !== null, before !== null);
       for (const leg of served) {
-        const file = path.join(site.files.directory, `leg${leg.number}.env`);
+        const file = legVariablesOf(site.files, leg.number);
         replaceFile(file, formatLegVariables(cluster, leg, listen));
         await enableUnit(site, `mirrorctl-leg@${leg.number}`);
       }

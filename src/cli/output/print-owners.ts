@@ -11,6 +11,7 @@ import {
   overlaps,
 } from '../../core/byte-ranges.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { printable } from '../../core/printable.ts';
 import { findOwners, type OwnerOptions } from '../../mirror/affected-files/find-owners.ts';
 import { formatOwners } from '../../mirror/affected-files/owner-report.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
@@ -18,6 +19,7 @@ import type { CheckReport } from '../../schema/check-report.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 import { describeDamage } from './format-check.ts';
+import { commandsForVersions, type FileVersions, type NumberedLeg } from './read-versions.ts';
 
 export interface ByteGroup {
   /** Printed above the owners, if any are known. */
@@ -26,6 +28,8 @@ export interface ByteGroup {
   readonly ranges: readonly (ByteRange & { readonly region?: number })[];
   /** The title is a part of the answer, so it is always printed. */
   readonly isAnswer?: boolean;
+  /** The legs that have different versions of these bytes. The commands that read them are printed. */
+  readonly versionsOn?: readonly NumberedLeg[];
 }
 
 /** The lines of the answer are printed before the search, which may take seconds. */
@@ -68,21 +72,32 @@ export async function describeOwners(
   options: OwnerOptions = {},
 ): Promise<{ readonly keys: object; readonly lines: readonly string[] }> {
   const wanted = groups.flatMap(({ ranges }) => ranges);
-  const { ranges: found, notes } = await findOwners(mirror, wanted, options);
+  const { ranges: found, notes, partitionOffsets } = await findOwners(mirror, wanted, options);
   const owners = found.map((range, index) => {
     const region = wanted[index]?.region;
     return region === undefined ? range : { ...range, region };
   });
   let end = 0;
-  const lines = groups.flatMap(({ title, ranges, isAnswer }) => {
+  const lines = groups.flatMap(({ title, ranges, isAnswer, versionsOn = [] }) => {
     end += ranges.length;
-    const named = formatOwners({ ranges: owners.slice(end - ranges.length, end), notes: [] });
-    return named.length === 0 && !isAnswer ? [] : [title, ...named.map((line) => `    ${line}`)];
+    const report = { ranges: owners.slice(end - ranges.length, end), notes: [], partitionOffsets };
+    const named = formatOwners(report);
+    if (named.length === 0 && !isAnswer) return [];
+    const versions =
+      versionsOn.length === 0 ? [] : commandsForVersions(report, versionsOn, mirror.caller.env);
+    return [title, ...named.map(indented), ...versions.flatMap(formatVersions)];
   });
   return {
     keys: { owners, ownerNotes: notes },
     lines: [...lines, ...formatOwners({ ranges: [], notes })],
   };
+}
+
+const indented = (line: string): string => `    ${line}`;
+
+function formatVersions({ file, commands }: FileVersions): string[] {
+  const title = `to copy each leg's version of ${printable(file)} into the current directory:`;
+  return [title, ...commands.map(indented)];
 }
 
 export function unreadableBytes(ranges: ByteRanges): ByteGroup {
@@ -101,11 +116,14 @@ export async function checkedBytes(
     (report?.findings ?? []).filter(
       (one) => one.repaired === isRepaired && !overlaps(damaged, one),
     );
+  const unrepaired = (report?.findings ?? []).filter(({ repaired }) => !repaired);
+  const compared = unrepaired.flatMap(({ hashes }) => hashes.map(({ leg }) => report?.legs[leg]));
+  const versionsOn = (status?.legs ?? []).filter(({ path }) => compared.includes(path));
   return [
     ...damage.map(({ title, ranges }) => ({ title, ranges, isAnswer: true })),
     unreadableBytes(status?.unreadableRanges ?? []),
     { title: 'the lost bytes belong to:', ranges: status?.lostRanges ?? [] },
-    { title: 'the bytes that differ belong to:', ranges: mismatches(false) },
+    { title: 'the bytes that differ belong to:', ranges: mismatches(false), versionsOn },
     { title: 'the repaired bytes belong to:', ranges: mismatches(true) },
   ];
 }

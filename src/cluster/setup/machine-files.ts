@@ -57,6 +57,11 @@ export function filesOf({ MIRRORCTL_CONFIG_DIR }: Environment) {
 }
 export type MachineFiles = ReturnType<typeof filesOf>;
 
+/** The file that names the path of this leg, as `LEG`, for its unit. `leg` counts from 1. */
+export function legVariablesOf({ directory }: MachineFiles, leg: number): string {
+  return path.join(directory, `leg${leg}.env`);
+}
+
 const LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
 const NAME_LENGTH_MAX = 240;
 

@@ -62,6 +62,7 @@ export async function findOwners(
       return { offset, length, owners: report.ranges[index]?.owners ?? [] };
     }),
     notes: [...report.notes, ...(ranges.length > RANGES_MAX ? [surplus] : [])],
+    partitionOffsets: report.partitionOffsets,
   };
 }
 

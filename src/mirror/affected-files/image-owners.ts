@@ -67,6 +67,7 @@ export async function findImageOwners(
       return { offset, length, owners: ownersIn(owned, { offset, length }) };
     }),
     notes: [...notes],
+    partitionOffsets: new Map(table?.partitions.map(({ number, offset }) => [number, offset])),
     damagedVolumes,
   };
 }

@@ -50,6 +50,8 @@ export interface OwnerReport {
   readonly ranges: readonly OwnedRange[];
   /** Why the answer is incomplete or may be outdated. */
   readonly notes: readonly string[];
+  /** The first byte of each partition in the mirror, by its number. */
+  readonly partitionOffsets?: ReadonlyMap<number | null, number> | undefined;
 }
 
 export function usedAs(kind: OwnerKind, detail: string | null = null): Use {

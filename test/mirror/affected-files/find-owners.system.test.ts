@@ -1,6 +1,7 @@
 /** The commands that name partitions and files, on real mirrors. */
 import fs from 'node:fs';
 import path from 'node:path';
+import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { InProcessLeg } from '../../end-to-end/support/in-process-leg.ts';
 import { ScratchMirror } from '../../end-to-end/support/scratch-mirror.ts';
@@ -60,6 +61,13 @@ describeUnless(noImageTools)('owners', () => {
     expect(await mirror.run('check', 'm')).toMatchObject({ exitCode: 1, stdout });
     expect(await mirror.run('check', 'm', '--list')).toMatchObject({ exitCode: 1, stdout });
     expect(await mirror.run('status', 'm')).toMatchObject({ stdout });
+    const versions = [];
+    for (const line of (await mirror.run('check', 'm', '--list')).stdout.match(/debugfs .*/g)) {
+      await execa('sh', ['-c', line], { cwd: mirror.directory });
+      versions.push(fs.readFileSync(path.join(mirror.directory, /leg\d-[^"]+/.exec(line)[0])));
+    }
+    expect(versions.map((data) => data.includes(DAMAGE))).toEqual([false, true]);
+    expect(versions[0].subarray(DAMAGE.length)).toEqual(versions[1].subarray(DAMAGE.length));
     const { owners, ownerNotes } = JSON.parse(
       (await mirror.run('check', 'm', '--list', '--json')).stdout,
     );
@@ -101,7 +109,7 @@ describeUnless(noImageTools)('owners', () => {
     for (const field of [120, 56]) {
       overwrite(a, MIB + 1024 + field, DAMAGE);
       const { stdout } = await mirror.run('check', 'm');
-      expect(stdout.split('belong to:\n')[1]).toBe(
+      expect(stdout.split(/belong to:\n|\nto copy/)[1]).toBe(
         `    region 2: partition 1, ext4 metadata: superblock\n    region ${regionOf(photo)}: ${PHOTO.trim()}`,
       );
     }
