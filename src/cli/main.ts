@@ -26,6 +26,7 @@ import {
 } from './args/parse-arguments.ts';
 import type { Command, CommandEntry } from './command.ts';
 import { type Environment, expandHome } from './environment.ts';
+import { withClusterHint } from './output/cluster-hint.ts';
 import {
   formatCommandHelp,
   formatCommandList,
@@ -116,7 +117,8 @@ async function runCommand(
     admitCommand(command, environment, flags, assigned);
     return await command.run(environment, assigned, flags, table);
   } catch (error) {
-    throw error instanceof MirrorError ? withServiceHint(error, environment, flags) : error;
+    if (!(error instanceof MirrorError)) throw error;
+    throw withServiceHint(withClusterHint(error, environment), environment, flags);
   }
 }
 

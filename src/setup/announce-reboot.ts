@@ -8,7 +8,7 @@ import { readMachine, type Site } from './this-machine.ts';
 /** Returns the names of the mirrors. */
 export async function announceReboot(site: Site): Promise<string[]> {
   const { cluster } = readMachine(site);
-  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client, cluster));
+  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client));
   for (const { definition } of mirrors) {
     await StoredMirror.with(definition, (stored) => tellReboot(stored, cluster.host));
   }

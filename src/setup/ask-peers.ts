@@ -14,7 +14,16 @@ import {
   type Membership,
   peerUrlOf,
 } from '../cluster/setup/machine-files.ts';
-import { listOf, object, readJson, text, withDefault } from '../core/json-reader.ts';
+import {
+  converted,
+  flag,
+  listOf,
+  object,
+  type Reader,
+  readJson,
+  text,
+  withDefault,
+} from '../core/json-reader.ts';
 import { codeOf, formatCause } from '../io/syscalls/io-error.ts';
 import { readText } from '../state-dir/json-file.ts';
 
@@ -24,6 +33,8 @@ export interface Peer {
   readonly host: string;
   /** It has been part of a quorum, so the others count on its data. */
   readonly hasStarted: boolean;
+  /** It is being added, and does not vote yet. */
+  readonly isLearner: boolean;
 }
 
 export interface PeerAnswer {
@@ -31,20 +42,31 @@ export interface PeerAnswer {
   readonly peers: readonly Peer[] | null;
   /** Why there is none. */
   readonly reason: string;
+  /** The code of the error of the connection, if there was one. */
+  readonly code?: string;
 }
 
-const members = listOf(
-  object({ peerURLs: listOf(text, { min: 1 }), clientURLs: withDefault(listOf(text), []) }),
+/** A member, as etcd sends it to its peers and stores it. */
+export const peer: Reader<Peer> = converted(
+  object({
+    peerURLs: listOf(text, { min: 1 }),
+    clientURLs: withDefault(listOf(text), []),
+    isLearner: withDefault(flag, false),
+  }),
+  ({ peerURLs, clientURLs, isLearner }) => ({
+    host: hostIn(peerURLs[0] ?? ''),
+    hasStarted: clientURLs.length > 0,
+    isLearner,
+  }),
 );
 
-/** With the keys of a machine that has joined. Null: no answer. */
-export async function askAsMember(
+/** With the keys of a machine that has joined. */
+export function askAsMember(
   files: MachineFiles,
   cluster: Membership,
   host: string,
-): Promise<readonly Peer[] | null> {
-  const authority = readText(files.authority) ?? '';
-  return (await askPeer(cluster, host, authority, readText(files.identity) ?? '')).peers;
+): Promise<PeerAnswer> {
+  return askPeer(cluster, host, readText(files.authority) ?? '', readText(files.identity) ?? '');
 }
 
 /** `authority` and `identity`: PEM texts. */
@@ -61,13 +83,10 @@ export async function askPeer(
     // An error after the response also ends its stream, which reports it.
     request.on('error', () => {});
     const [response] = await once(request, 'response');
-    const peers = readJson(await readStream(response), members).map(({ peerURLs, clientURLs }) => ({
-      host: hostIn(peerURLs[0] ?? ''),
-      hasStarted: clientURLs.length > 0,
-    }));
-    return { peers, reason: '' };
+    return { peers: readJson(await readStream(response), listOf(peer)), reason: '' };
   } catch (cause) {
-    const reason = codeOf(cause) || formatCause(cause);
-    return { peers: null, reason: `${host}: ${signal.aborted ? 'no answer' : reason}` };
+    const code = codeOf(cause);
+    const reason = signal.aborted ? 'no answer' : code || formatCause(cause);
+    return { peers: null, reason: `${host}: ${reason}`, code };
   }
 }

@@ -27,7 +27,7 @@ export async function planNewKeys(site: Site): Promise<SetupPlan> {
   const { cwd } = site.caller;
   const { cluster } = readMachine(site);
   const { members } = await withEtcd(site, cluster, (client) => readAsMember(client, cluster));
-  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client, cluster));
+  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client));
   const replaced = mirrors
     .flatMap(({ definition }) => definition.legs.map(({ path }) => hostIn(path)))
     .find((host) => members.every((one) => one.host !== host));

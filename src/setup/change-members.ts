@@ -84,7 +84,10 @@ export function requireQuorum(members: readonly HostedMember[], when = ''): void
   const answering = voters.filter(({ answers }) => answers).length;
   if (2 * answering > voters.length) return;
   const message = `only ${answering} of ${voters.length} members of etcd answer${when}`;
-  const hint = 'start the others: more than half of all members must run';
+  const hint = [
+    step('start the others: more than half of all members must run'),
+    step('if they are lost: ', command`mirrorctl cluster status`),
+  ];
   throw new MirrorError('LOG_NO_QUORUM', message, { answering }, hint);
 }
 
@@ -161,10 +164,14 @@ function listEnabled({ paths }: Site, { mounts }: Machine): JoinFile['enabled'] 
   }));
 }
 
-/** For `cluster status`: changes of the machines that are not complete, and former machines that have returned. */
+/**
+ * For `cluster status`: changes of the machines that are not complete, and former machines that have returned.
+ * `legHosts`: the machines on which the mirrors have legs.
+ */
 export async function findMemberProblems(
   client: EtcdClient,
   cluster: Membership,
+  legHosts: readonly string[],
 ): Promise<Attention[]> {
   const own = ticketKey(cluster.host);
   const reads = [all('replacing/'), all('returned/'), own];
@@ -193,8 +200,13 @@ export async function findMemberProblems(
     });
   }
   if (problems.length === 0 && members.length < HOST_COUNT_MIN) {
-    const action = [step('', command`mirrorctl cluster add HOST`)];
-    problems.push({ status: `etcd has only ${members.length} members`, action });
+    // Only a replacement takes over the legs of a machine that etcd has given up.
+    const lost = legHosts.find((host) => !hosts.includes(host));
+    const next = lost
+      ? command`mirrorctl cluster replace ${lost}`
+      : command`mirrorctl cluster add HOST`;
+    const count = members.length === 1 ? 'one member' : `${members.length} members`;
+    problems.push({ status: `etcd has only ${count}`, action: [step('', next)] });
   }
   for (const entry of findAll(records, 'returned/')) {
     const host = partOf(entry);

@@ -3,10 +3,13 @@
 import { findEtcdAccess } from '../cluster/etcd/etcd-access.ts';
 import { type CallLimits, EtcdClient } from '../cluster/etcd/etcd-client.ts';
 import { type EtcdMember, examineMembers } from '../cluster/etcd/etcd-members.ts';
-import { hostIn, logUriOf, type Membership } from '../cluster/setup/machine-files.ts';
+import { clusterOf, hostIn, logUriOf, type Membership } from '../cluster/setup/machine-files.ts';
 import { expected } from '../core/errors.ts';
+import { etcdUriOf } from '../schema/etcd-uri.ts';
+import { findValidDefinition, listMirrors } from '../state-dir/definition-file.ts';
 import { isMirrorName } from '../state-dir/paths.ts';
 import { StoredMirror } from '../store/etcd/stored-mirror.ts';
+import { withPresentHosts } from './stored-members.ts';
 import type { Site } from './this-machine.ts';
 
 export const LIMITS: CallLimits = { timeoutMs: 10_000 };
@@ -16,18 +19,25 @@ export async function withEtcd<Value>(
   cluster: Membership,
   use: (client: EtcdClient) => Promise<Value>,
 ): Promise<Value> {
-  const client = new EtcdClient(findEtcdAccess(logUriOf(cluster), site.caller.env));
+  const uri = logUriOf(withPresentHosts(site, cluster));
+  const client = new EtcdClient(findEtcdAccess(uri, site.caller.env));
   return await use(client).finally(() => client.close());
+}
+
+/** The names of the mirrors of the cluster that this machine has created or imported. */
+export function listClusterMirrors({ paths, caller }: Site): string[] {
+  return listMirrors(paths).filter((name) => {
+    const definition = findValidDefinition(paths, name);
+    const uri = definition && etcdUriOf(definition);
+    return uri !== null && clusterOf(uri, caller.env) !== null;
+  });
 }
 
 export type SharedMirror = Awaited<ReturnType<StoredMirror['read']>>;
 
 /** Also those that this machine has not imported. */
-export async function readMirrors(
-  client: EtcdClient,
-  cluster: Membership,
-): Promise<SharedMirror[]> {
-  const log = { type: 'etcd', uri: logUriOf(cluster) } as const;
+export async function readMirrors(client: EtcdClient): Promise<SharedMirror[]> {
+  const log = { type: 'etcd', uri: `etcd://${client.access.members.join(',')}` } as const;
   const mirrors: SharedMirror[] = [];
   for (const name of await listNames(client)) {
     try {

@@ -4,10 +4,12 @@ import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
 import { ownCertificateExpiresMs } from '../cluster/etcd/etcd-members.ts';
 import { holderIn } from '../cluster/rules/reservation.ts';
 import { hostIn, type Membership } from '../cluster/setup/machine-files.ts';
-import { type Attention, step } from '../core/advice.ts';
-import { expected, isEtcdAway } from '../core/errors.ts';
+import { type Attention, command, step } from '../core/advice.ts';
+import { expected, isEtcdAway, MirrorError } from '../core/errors.ts';
 import { legIndex } from '../core/units.ts';
-import { isFit } from '../schema/status/mirror-status.ts';
+import { Mirror } from '../mirror/mirror.ts';
+import { isFit, type MirrorStatus } from '../schema/status/mirror-status.ts';
+import { readText } from '../state-dir/json-file.ts';
 import { conditionOfLeg } from '../status/machines.ts';
 import { sparesOfEtcd } from '../status/survivable-failures.ts';
 import { syncStateOf } from '../store/etcd/change-shared-mirror.ts';
@@ -17,23 +19,28 @@ import { hostOf } from '../store/etcd/node-name.ts';
 import { askNode } from '../store/etcd/other-machines.ts';
 import { reportStandbys } from '../store/etcd/report-nodes.ts';
 import { StoredMirror } from '../store/etcd/stored-mirror.ts';
-import { askAsMember } from './ask-peers.ts';
+import { askAsMember, type Peer, type PeerAnswer } from './ask-peers.ts';
 import { findMemberProblems } from './change-members.ts';
 import {
   examineHosts,
   type HostedMember,
   LIMITS,
+  listClusterMirrors,
   readMirrors,
   type SharedMirror,
   withEtcd,
 } from './cluster-etcd.ts';
+import { explainSilence } from './explain-silence.ts';
 import {
+  describeForcedStart,
+  describeNoQuorum,
   judgeMachine,
   judgeMirror,
   judgeSpace,
   type MachineReport,
   type MirrorReport,
 } from './judge-cluster.ts';
+import { readStoredMembers } from './stored-members.ts';
 import { readMachine, type Site } from './this-machine.ts';
 
 export interface ClusterReport {
@@ -43,22 +50,33 @@ export interface ClusterReport {
   readonly problems: readonly Attention[];
 }
 
-const NO_QUORUM: Attention = {
-  status: 'this machine reaches no quorum of etcd, so its mirrors wait',
-  action: [step('more than half of all machines must have joined, and run')],
-};
-
 export function examineCluster(site: Site): Promise<ClusterReport> {
   const { cluster } = readMachine(site);
   return withEtcd(site, cluster, async (client) => {
     const machines = await examineMachines(site, client, cluster);
-    const problems = machines.flatMap((one) => judgeMachine(one, site.caller.now().getTime()));
-    problems.push(...judgeSpace(machines, client.adviseOnSpace()));
-    if (sparesOfEtcd(machines) < 0)
-      return { machines, mirrors: null, problems: [NO_QUORUM, ...problems] };
-    problems.push(...(await findMemberProblems(client, cluster)));
-    const mirrors = await Promise.all((await readMirrors(client, cluster)).map(examineMirror));
-    return { machines, mirrors, problems: [...problems, ...mirrors.flatMap(judgeMirror)] };
+    const hasQuorum = sparesOfEtcd(machines) >= 0;
+    const stored = hasQuorum ? await readMirrors(client) : [];
+    const mirrors = await Promise.all(stored.map(examineMirror));
+    const legs = mirrors.flatMap((mirror) => mirror.legs);
+    const running = legs.filter(({ state }) => state !== 'out').map(({ host }) => host);
+    const around = { nowMs: site.caller.now().getTime(), hasQuorum, running };
+    const variables = site.files.etcd;
+    const isForced = readText(variables)?.includes('ETCD_FORCE_NEW_CLUSTER');
+    const problems = [
+      ...(isForced ? [describeForcedStart(variables)] : []),
+      ...machines.flatMap((one) => judgeMachine(one, around)),
+      ...judgeSpace(machines, client.adviseOnSpace()),
+    ];
+    if (!hasQuorum) {
+      problems.unshift(describeNoQuorum(machines, variables));
+      problems.push(...(await askOwnDaemons(site)));
+      return { machines, mirrors: null, problems };
+    }
+    const legHosts = legs.map(({ host }) => host);
+    problems.push(...(await findMemberProblems(client, cluster, legHosts)));
+    for (const mirror of mirrors)
+      problems.push(...judgeMirror(mirror), ...(await explainUnserved(site, mirror)));
+    return { machines, mirrors, problems };
   });
 }
 
@@ -67,32 +85,65 @@ async function examineMachines(
   client: EtcdClient,
   cluster: Membership,
 ): Promise<MachineReport[]> {
+  const ask = (host: string): Promise<PeerAnswer> => askAsMember(site.files, cluster, host);
   const report = (host: string, etcd: Role, seenMs: number | null): MachineReport => {
     const local = host === cluster.host;
     const endsMs = local ? ownCertificateExpiresMs(client.access) : seenMs;
     return { host, local, etcd, certificateExpiresAt: timeOf(endsMs) };
   };
-  try {
-    const members = await examineHosts(client, cluster);
-    // `findMemberProblems` reports one that is being added.
-    const voters = members.filter(({ isLearner }) => !isLearner);
-    return voters.map((one) => ({
+  const reportSilent = (host: string, answer: PeerAnswer): MachineReport => ({
+    ...report(host, 'silent', null),
+    silence: explainSilence(site, host === cluster.host, answer),
+  });
+  const reportMember = async (one: HostedMember): Promise<MachineReport> => {
+    if (roleOf(one) === 'silent') return reportSilent(one.host, await ask(one.host));
+    return {
       ...report(one.host, roleOf(one), one.certificateExpiresMs),
       sizeBytes: one.space?.sizeBytes,
       quotaBytes: one.space?.quotaBytes ?? undefined,
-    }));
+    };
+  };
+  try {
+    // `findMemberProblems` reports one that is being added.
+    return await Promise.all((await examineHosts(client, cluster)).filter(votes).map(reportMember));
   } catch (error) {
     if (!isEtcdAway(expected(error))) throw error;
   }
   // A member that has had no quorum since its start answers only its peers.
-  const own = await askAsMember(site.files, cluster, cluster.host);
-  const peers = own ?? cluster.hosts.map((host) => ({ host, hasStarted: true }));
-  const reports = peers.map(async ({ host, hasStarted }) => {
-    if ((await askAsMember(site.files, cluster, host)) !== null)
-      return report(host, 'waiting', null);
-    return report(host, hasStarted ? 'silent' : 'not-joined', null);
+  const peers =
+    (await ask(cluster.host)).peers ??
+    readStoredMembers(site, cluster) ??
+    cluster.hosts.map((host) => ({ host, hasStarted: true, isLearner: false }));
+  const reports = peers.filter(votes).map(async ({ host, hasStarted }) => {
+    const answer = await ask(host);
+    if (answer.peers !== null) return report(host, 'waiting', null);
+    const isKnown = hasStarted || host === cluster.host;
+    return isKnown ? reportSilent(host, answer) : report(host, 'not-joined', null);
   });
   return (await Promise.all(reports)).sort((one, other) => one.host.localeCompare(other.host));
+}
+
+const votes = ({ isLearner }: Pick<Peer, 'isLearner'>): boolean => !isLearner;
+
+/** Without a quorum, only the daemons of this machine can be asked. */
+async function askOwnDaemons(site: Site): Promise<Attention[]> {
+  const asked = listClusterMirrors(site).map((name) =>
+    describeHere(name, new Mirror(site.paths, name, site.caller).activeStatus()),
+  );
+  return (await Promise.all(asked)).flat();
+}
+
+/** No daemon can be asked why, but this machine may have tried to serve the mirror. */
+async function explainUnserved(site: Site, { name, active }: MirrorReport): Promise<Attention[]> {
+  if (active.length > 0 || !listClusterMirrors(site).includes(name)) return [];
+  return await describeHere(name, new Mirror(site.paths, name, site.caller).status());
+}
+
+async function describeHere(name: string, asked: Promise<MirrorStatus>): Promise<Attention[]> {
+  const status = await asked.catch(expected);
+  if (status instanceof MirrorError || status.health === 'ok') return [];
+  const action = [step('', command`mirrorctl status ${name}`)];
+  return [{ status: `${name} on this machine: ${status.attention.status}`, action }];
 }
 
 type Role = MachineReport['etcd'];

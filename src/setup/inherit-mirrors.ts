@@ -44,7 +44,7 @@ export async function inheritMirrors(
   changeMirror: ChangeMirror,
 ): Promise<Advice> {
   const { cluster, replaces, enabled } = joining;
-  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client, cluster));
+  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client));
   const left: Step[] = [];
   for (const { definition } of mirrors) {
     const { name } = definition;

@@ -1,6 +1,7 @@
 /** Decides what needs attention in a cluster. */
 
 import { type Advice, type Attention, command, type Step, step } from '../core/advice.ts';
+import { toTheSecond } from '../core/sizes.ts';
 import type { Standby } from '../schema/status/mirror-status.ts';
 import {
   adviseOnUnfit,
@@ -12,10 +13,32 @@ import { type ServedMirror, sparesOfData, type Voter } from '../status/survivabl
 import { adviseToComplete } from '../store/etcd/rollback-hold.ts';
 import { joinFileName } from './join-file.ts';
 
+/**
+ * Why a member of etcd does not answer. Only its own machine finds the last two.
+ *
+ *   unreachable     nothing answers at its address
+ *   stopped         nothing listens on its port
+ *   cut-off         it runs, but takes no part in the quorum of the others
+ *   not-yet-valid   by the clock of this machine, its certificate begins later
+ *   expired         by that clock, its certificate has ended
+ *   keys-refused    it refuses the certificate of this machine, or has one of another authority
+ */
+export type Silence =
+  | 'unreachable'
+  | 'stopped'
+  | 'cut-off'
+  | 'not-yet-valid'
+  | 'expired'
+  | 'keys-refused'
+  | 'disk-full'
+  | 'data-lost';
+
 export interface MachineReport extends Voter {
   readonly host: string;
   readonly local: boolean;
   readonly certificateExpiresAt: string | null;
+  /** Only for a member that is silent. */
+  readonly silence?: Silence | undefined;
   /** The size of the database of its member, and its quota. Absent: not known. */
   readonly sizeBytes?: number | undefined;
   readonly quotaBytes?: number | undefined;
@@ -31,29 +54,141 @@ export interface MirrorReport extends ServedMirror {
   readonly unfitStandbys?: readonly Pick<Standby, 'host' | 'lacks'>[];
 }
 
-export function judgeMachine(
-  { host, etcd, certificateExpiresAt }: MachineReport,
-  nowMs: number,
-): Attention[] {
-  const renew = command`mirrorctl cluster renew`;
-  const replace = command`mirrorctl cluster replace ${host}`;
-  if (certificateExpiresAt !== null && expiresSoon(certificateExpiresAt, nowMs)) {
+/** What the advice on one machine depends on. */
+export interface Surroundings {
+  readonly nowMs: number;
+  /** Without it, no machine can be replaced. */
+  readonly hasQuorum: boolean;
+  /** The machines whose leg servers answer. */
+  readonly running: readonly string[];
+}
+
+const RENEW = command`mirrorctl cluster renew`;
+const RESTART = command`systemctl restart mirrorctl-etcd`;
+const SHOW_LOG = command`journalctl --unit mirrorctl-etcd`;
+
+export function judgeMachine(machine: MachineReport, around: Surroundings): Attention[] {
+  const { host, etcd, certificateExpiresAt } = machine;
+  if (certificateExpiresAt !== null && expiresSoon(certificateExpiresAt, around.nowMs)) {
     const status = `the certificate of ${host} is valid until ${certificateExpiresAt.slice(0, 10)}`;
-    return [{ status, action: [step('there: ', renew)] }];
+    const hasEnded = Date.parse(certificateExpiresAt) < around.nowMs;
+    return [{ status, action: hasEnded ? adviseOnExpired(around) : [step('there: ', RENEW)] }];
   }
   if (etcd === 'not-joined') {
     const join = step('there: ', command`mirrorctl cluster join ${joinFileName(host)}`);
-    return [
-      { status: `${host} has not joined`, action: [join, step('for a new file: ', replace)] },
-    ];
+    const action = [join, ...offerReplacement('for a new file: ', host, around)];
+    return [{ status: `${host} has not joined`, action }];
   }
-  if (etcd !== 'silent') return [];
-  const action = [
-    step('start the machine, or there: ', command`systemctl restart mirrorctl-etcd`),
-    step('if its certificate has expired, there: ', renew),
-    step('if it is lost: ', replace),
-  ];
-  return [{ status: `etcd on ${host} does not answer`, action }];
+  return etcd === 'silent' ? [describeSilence(machine, around)] : [];
+}
+
+function offerReplacement(sentence: string, host: string, { hasQuorum }: Surroundings): Advice {
+  return hasQuorum ? [step(sentence, command`mirrorctl cluster replace ${host}`)] : [];
+}
+
+const adviseOnClock = ({ nowMs }: Surroundings): Step =>
+  step(
+    `if it is not ${toTheSecond(new Date(nowMs).toISOString())} now, set the clock of this machine`,
+  );
+
+/** With a clock that is ahead, a renewal would make a certificate that the others refuse. */
+function adviseOnExpired(around: Surroundings): Advice {
+  return [adviseOnClock(around), step('otherwise there: ', RENEW)];
+}
+
+function describeSilence(
+  { host, local, silence = 'unreachable' }: MachineReport,
+  around: Surroundings,
+): Attention {
+  const silent = `etcd on ${host} does not answer`;
+  const askThere = step(
+    'to see why, there: ',
+    local ? SHOW_LOG : command`mirrorctl cluster status`,
+  );
+  switch (silence) {
+    case 'not-yet-valid':
+      return {
+        status: `the certificate of ${host} is not valid yet`,
+        action: [adviseOnClock(around), step('otherwise set the clock there, then there: ', RENEW)],
+      };
+    case 'expired':
+      return { status: `the certificate of ${host} has expired`, action: adviseOnExpired(around) };
+    case 'keys-refused':
+      return {
+        status: `etcd on ${host} runs, but it and this machine do not accept each other's certificates`,
+        action: [
+          step('check the clocks of both'),
+          step(
+            'after a change of all keys, on each machine that has not got them: ',
+            command`mirrorctl cluster join FILE`,
+          ),
+        ],
+      };
+    case 'cut-off':
+      return {
+        status: `${silent}: it runs, but takes no part in the quorum`,
+        action: [step('check the disk, network and clock of that machine'), askThere],
+      };
+    case 'disk-full':
+      return {
+        status: `${silent}: its disk is full`,
+        action: [step('free space in /var/lib, then: ', RESTART)],
+      };
+    case 'data-lost':
+      return {
+        status: `${silent}: it has lost its data`,
+        action: around.hasQuorum
+          ? offerReplacement('on another machine: ', host, around)
+          : [step('on another machine: ', command`mirrorctl cluster status`)],
+      };
+    case 'stopped':
+    case 'unreachable': {
+      const isRunning = local || around.running.includes(host);
+      const start = step(isRunning ? 'there: ' : 'start the machine, or there: ', RESTART);
+      const damaged = 'only if that shows damaged data, on another machine: ';
+      if (local)
+        return {
+          status: silent,
+          action: [start, askThere, ...offerReplacement(damaged, host, around)],
+        };
+      const lost = isRunning ? [] : offerReplacement('if it is lost: ', host, around);
+      return { status: silent, action: [start, askThere, ...lost] };
+    }
+  }
+}
+
+/**
+ * Names the way out if the machines that may be lost are too many for a quorum. `variables`: the file
+ * from which the unit of etcd takes its options.
+ */
+export function describeNoQuorum(machines: readonly MachineReport[], variables: string): Attention {
+  const status = 'this machine reaches no quorum of etcd, so its mirrors wait';
+  const usual = step('more than half of all machines must have joined, and run');
+  const gone = machines.filter(
+    ({ local, silence }) => !local && (silence === 'unreachable' || silence === 'stopped'),
+  );
+  const hasData = machines.some(({ local, silence }) => local && silence !== 'data-lost');
+  if (!hasData || 2 * gone.length < machines.length) return { status, action: [usual] };
+  const hosts = gone.map(({ host }) => host).join(' and ');
+  const goOnAlone = step(
+    `only if ${hosts} will never run again, let this machine go on alone, which can lose writes that only they have (cluster.md, "If most machines are lost"): `,
+    command`sed -i ${'$a ETCD_FORCE_NEW_CLUSTER=true'} ${variables}`,
+    RESTART,
+  );
+  const undo = step(
+    'then, also if that has failed: ',
+    command`sed -i /ETCD_FORCE_NEW_CLUSTER/d ${variables}`,
+    command`mirrorctl cluster status`,
+  );
+  return { status, action: [usual, goOnAlone, undo] };
+}
+
+/** For a file of variables from which the line of `describeNoQuorum` was not removed. */
+export function describeForcedStart(variables: string): Attention {
+  return {
+    status: 'at its next start, etcd on this machine would give up all other members',
+    action: [step('', command`sed -i /ETCD_FORCE_NEW_CLUSTER/d ${variables}`)],
+  };
 }
 
 /** `action`: what frees the space of etcd. */
@@ -97,7 +232,6 @@ export function judgeMirror(mirror: MirrorReport): Attention[] {
       action: adviseOnUnfit(name, one.host),
     });
   }
-  const isExplained = active.length === 0 || (health === 'degraded' && problems.length > 0);
-  if (health === 'ok' || isExplained) return problems;
+  if (health === 'ok' || active.length === 0) return problems;
   return [{ status: `${name}: ${cause}`, action: [show] }, ...problems];
 }

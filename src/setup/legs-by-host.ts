@@ -84,6 +84,6 @@ export async function setClusterLease(mirror: Mirror, { log }: MirrorDefinition)
 /** The member on this machine also knows those that have joined later. */
 async function askForHosts(files: MachineFiles, cluster: Membership): Promise<string[]> {
   const { askAsMember } = await import('./ask-peers.ts');
-  const peers = await askAsMember(files, cluster, cluster.host);
+  const { peers } = await askAsMember(files, cluster, cluster.host);
   return (peers ?? []).map(({ host }) => host);
 }

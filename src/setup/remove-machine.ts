@@ -8,19 +8,11 @@
 
 import type { EtcdClient } from '../cluster/etcd/etcd-client.ts';
 import { type Answer, all, find, key } from '../cluster/rules/transaction.ts';
-import {
-  clusterOf,
-  HOST_COUNT_MIN,
-  hostIn,
-  type Machine,
-  type Membership,
-} from '../cluster/setup/machine-files.ts';
+import { HOST_COUNT_MIN, hostIn, type Machine } from '../cluster/setup/machine-files.ts';
 import { type Advice, command, step } from '../core/advice.ts';
 import { expected, isEtcdAway, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
-import { etcdUriOf } from '../schema/etcd-uri.ts';
-import { findValidDefinition, listMirrors } from '../state-dir/definition-file.ts';
 import { removeFile } from '../state-dir/write-file.ts';
 import {
   type PreparedTableChange,
@@ -46,6 +38,7 @@ import {
 import {
   examineHosts,
   type HostedMember,
+  listClusterMirrors,
   readMirrors,
   type SharedMirror,
   withEtcd,
@@ -59,7 +52,7 @@ export async function planRemoval(site: Site, word: string): Promise<SetupPlan> 
   const machine = readMachine(site);
   const { cluster } = machine;
   const [found, mirrors] = await withEtcd(site, cluster, (client) =>
-    Promise.all([readMembers(client, cluster), readMirrors(client, cluster)]),
+    Promise.all([readMembers(client, cluster), readMirrors(client)]),
   ).catch((error: unknown) => {
     throw host === cluster.host ? withWayOut(site, machine, expected(error)) : error;
   });
@@ -121,7 +114,7 @@ async function planAsMember(
         if (still !== undefined) checkQuorum(present, still);
         for (const { definition, leg } of legs)
           await withRemoval(site, definition, leg, (change) => change.apply());
-        await withdrawTicket(client, cluster, members, host);
+        await withdrawTicket(client, members, host);
         if (leaving !== undefined) await changeMembers(client, 'MemberRemove', { ID: leaving.id });
       });
       if (ending !== null) return await ending.apply();
@@ -203,7 +196,6 @@ export function refuseServing(
 /** A standby reads its ticket after it has taken a mirror, so either it or this function notices the other. */
 async function withdrawTicket(
   client: EtcdClient,
-  cluster: Membership,
   members: readonly HostedMember[],
   host: string,
 ): Promise<void> {
@@ -211,7 +203,7 @@ async function withdrawTicket(
   const deletes = [key(`replacing/${host}`)];
   const reads = [all('host/')];
   const records = await commitToCluster(client, { puts, deletes, reads });
-  refuseServing(await readMirrors(client, cluster), records, members, host);
+  refuseServing(await readMirrors(client), records, members, host);
 }
 
 /** Plans to remove `leg`, and refuses whatever `leg remove` would ask about. */
@@ -252,13 +244,8 @@ interface ClusterUnits {
   readonly units: readonly string[];
 }
 
-function findUnits({ paths, caller }: Site, machine: Machine): ClusterUnits {
-  const isOfCluster = (name: string): boolean => {
-    const definition = findValidDefinition(paths, name);
-    const uri = definition && etcdUriOf(definition);
-    return uri !== null && clusterOf(uri, caller.env) !== null;
-  };
-  const mirrors = listMirrors(paths).filter(isOfCluster);
+function findUnits(site: Site, machine: Machine): ClusterUnits {
+  const mirrors = listClusterMirrors(site);
   const units = [...mirrors.map((name) => `mirrorctl@${name}`), ...legUnitsOf(machine), ETCD_UNIT];
   return { mirrors, units };
 }

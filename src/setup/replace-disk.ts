@@ -152,7 +152,7 @@ async function refuseNeededServer(
 ): Promise<void> {
   const isOfServer = ({ path }: { readonly path: string }): boolean =>
     hostIn(path) === cluster.host && unitOf(path) === unitOf(by);
-  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client, cluster));
+  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client));
   const user = mirrors.find(({ definition: { legs, spares = [] } }) =>
     [...legs, ...spares].some(isOfServer),
   );

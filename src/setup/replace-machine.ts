@@ -39,10 +39,12 @@ export async function planReplacement(
   const found = await withEtcd(site, cluster, (client) => readAsMember(client, cluster));
   const leaving = findLeaving(found, old, host);
   // Afterwards, because the session of a dead machine ends while its member is awaited.
-  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client, cluster));
+  const mirrors = await withEtcd(site, cluster, (client) => readMirrors(client));
   // A machine that has lost only its member keeps serving if it joins again under its name.
   if (host !== old) refuseServing(mirrors, found.records, found.members, old);
   const others = found.members.filter((one) => one !== leaving);
+  // Beside a single member, a second vote would end the quorum until the new machine has joined.
+  const isLearner = leaving?.isLearner || !hasQuorumWithOneMore(others);
   const legs = findUsedLegs(mirrors, old);
   const joining = {
     ...(await createJoinFile(site, machine, others, host)),
@@ -62,7 +64,7 @@ export async function planReplacement(
         if (leaving !== null) await changeMembers(client, 'MemberRemove', { ID: leaving.id });
         await changeMembers(client, 'MemberAdd', {
           peerURLs: [peerUrlOf(cluster, host)],
-          isLearner: leaving?.isLearner ?? false,
+          isLearner,
         });
         const puts = [{ ...ticketKey(host), value: joining.cluster.ticket }];
         await commitToCluster(client, { puts, deletes: [key(begun.key)] });
@@ -71,6 +73,11 @@ export async function planReplacement(
       return adviseToInherit(joining.cluster, legs);
     },
   };
+}
+
+function hasQuorumWithOneMore(members: readonly HostedMember[]): boolean {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  return 2 * voters.filter(({ answers }) => answers).length > voters.length + 1;
 }
 
 function adviseToInherit({ host }: Membership, legs: readonly UsedLeg[]): Advice {

@@ -13,14 +13,12 @@ import { installIdentity } from './certificates.ts';
 import type { JoinFile } from './join-file.ts';
 import { formatEtcdVariables } from './service-files.ts';
 import { adviseOnUnit, ETCD_UNIT, enableUnit } from './services.ts';
-import { makeConfigDirectory, runForSetup, type Site } from './this-machine.ts';
+import { dataDirectoryOf, makeConfigDirectory, runForSetup, type Site } from './this-machine.ts';
 
 /** The machines may run `cluster join` at the same time. */
 const FOUNDER_MS_MAX = 15_000;
 const START_MS_MAX = 60_000;
 const POLL_MS = 200;
-
-const dataDirectoryOf = ({ paths }: Site): string => `${paths.stateDir}-etcd`;
 
 export function hasMemberData(site: Site): boolean {
   return existsSync(path.join(dataDirectoryOf(site), 'member/wal'));

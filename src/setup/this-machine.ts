@@ -47,6 +47,9 @@ export function requireSystem({ files, paths, caller }: Site, subject: string = 
   throw new MirrorError('USAGE', message, {}, 'omit --state-dir, and unset MIRRORCTL_STATE_DIR');
 }
 
+/** Where the member of etcd on this machine keeps its data. */
+export const dataDirectoryOf = ({ paths }: Site): string => `${paths.stateDir}-etcd`;
+
 /** Throws CLUSTER_UNKNOWN. */
 export function readMachine({ files }: Pick<Site, 'files'>): Machine {
   const machine = findMachine(files);
@@ -72,7 +75,7 @@ export function makeConfigDirectory({ files }: Site): void {
 }
 
 export function alreadyMember({ cluster }: Machine): MirrorError {
-  const message = `this machine is already ${cluster.host} in the cluster of ${cluster.hosts.join(', ')}`;
+  const message = `this machine is already ${cluster.host} in a cluster`;
   const hint = [step('to see it: ', command`mirrorctl cluster status`)];
   return new MirrorError('SETUP_REFUSED', message, { host: cluster.host }, hint);
 }

@@ -53,7 +53,12 @@ export function readDefinition(paths: StatePaths, name: string): MirrorDefinitio
         ]
       : `existing mirrors: ${known.slice(0, KNOWN_SHOWN_MAX).join(', ')}`;
   const message = `no mirror ${name} in ${paths.stateDir}`;
-  throw new MirrorError('MIRROR_UNKNOWN', message, { mirror: name }, hint);
+  throw new MirrorError(
+    'MIRROR_UNKNOWN',
+    message,
+    { mirror: name, knownMirrors: known.length },
+    hint,
+  );
 }
 
 const KNOWN_SHOWN_MAX = 10;

@@ -91,6 +91,10 @@ describeUnless(missing('etcd') ?? missing('openssl'))('the machines of a cluster
     await three.do('cluster', 'remove', three.host, '--yes');
     expect(existsSync(three.files.authorityKey)).toBe(false);
     await one.awaitProblem('etcd has only 2 members');
+    // No member answers, and this machine has joined beside two that have left.
+    for (const machine of [one, four]) await machine.kill('etcd.pid');
+    const { machines } = (await one.json('cluster', 'status')).document;
+    expect(machines.map(({ host }) => host)).toEqual([one.host, four.host]);
   }, 400_000);
 
   test('refuse one that was replaced under its own name', async () => {

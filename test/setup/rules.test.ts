@@ -8,6 +8,7 @@ import type { HostedMember } from '../../src/setup/cluster-etcd.ts';
 import { numberLegs } from '../../src/setup/join-cluster.ts';
 import { parseHost, readJoinFile } from '../../src/setup/join-file.ts';
 import {
+  describeNoQuorum,
   judgeMachine,
   judgeMirror,
   judgeSpace,
@@ -128,6 +129,7 @@ test('new disks get the numbers of the dead legs, also when the command is repea
 });
 
 const UP: MachineReport = { host: 'a', local: false, etcd: 'follower', certificateExpiresAt: null };
+const AROUND = { nowMs: Date.parse('2030-01-01'), hasQuorum: true, running: [] };
 const SERVED: MirrorReport = {
   name: 'm',
   health: 'ok',
@@ -159,7 +161,52 @@ test('etcd needs attention from 80 % of its quota on', () => {
 
 test('a certificate needs attention in its last 30 days', () => {
   const machine = { ...UP, certificateExpiresAt: '2030-03-31T00:00:00Z' };
-  expect(judgeMachine(machine, Date.parse('2030-02-28'))).toEqual([]);
-  const [{ action }] = judgeMachine(machine, Date.parse('2030-03-02'));
+  expect(judgeMachine(machine, { ...AROUND, nowMs: Date.parse('2030-02-28') })).toEqual([]);
+  const [{ action }] = judgeMachine(machine, { ...AROUND, nowMs: Date.parse('2030-03-02') });
   expect(formatAdvice(action)).toBe('there: mirrorctl cluster renew');
+});
+
+const silent = (silence: MachineReport['silence'], host = 'b'): MachineReport => ({
+  ...UP,
+  host,
+  etcd: 'silent',
+  silence,
+});
+const adviceOn = (machine: MachineReport, around = {}): string =>
+  formatAdvice(judgeMachine(machine, { ...AROUND, ...around })[0].action);
+
+test('a machine is offered for replacement only if it may be lost, and etcd has a quorum', () => {
+  expect(adviceOn(silent('unreachable'))).toContain('cluster replace b');
+  expect(adviceOn(silent('stopped'), { running: ['b'] })).not.toContain('replace');
+  for (const machine of [silent('unreachable'), silent('data-lost'), { ...UP, etcd: 'not-joined' }])
+    expect(adviceOn(machine, { hasQuorum: false })).not.toContain('replace');
+  for (const silence of ['cut-off', 'not-yet-valid', 'expired', 'keys-refused', 'disk-full'])
+    expect(adviceOn(silent(silence))).not.toContain('replace');
+});
+
+test('a certificate that has ended is renewed only after a look at the clock', () => {
+  const machine = { ...UP, certificateExpiresAt: '2029-01-01T00:00:00Z' };
+  expect(adviceOn(machine)).toMatch(
+    /^if it is not 2030-01-01T00:00:00Z now, set the clock.*renew$/,
+  );
+});
+
+test('a machine is told to go on alone only if it has the data of etcd, and most others may be lost', () => {
+  const own = { ...UP, local: true, etcd: 'waiting' };
+  const goesOn = (...machines) =>
+    formatAdvice(describeNoQuorum(machines, 'env').action).includes('FORCE');
+  const [lost, stopped] = [silent('unreachable'), silent('stopped', 'c')];
+  expect(goesOn(own, lost, stopped)).toBe(true);
+  expect(goesOn(own, lost, silent('not-yet-valid'))).toBe(false);
+  expect(goesOn(own, lost, { ...UP, etcd: 'not-joined' })).toBe(false);
+  expect(goesOn({ ...silent('data-lost'), local: true }, lost, stopped)).toBe(false);
+});
+
+test('the reason of the daemon is shown beside a leg that is out', () => {
+  const legs = [SERVED.legs[0], { host: 'b', state: 'out' }];
+  const problems = judgeMirror({ ...SERVED, legs, health: 'degraded', cause: 'a disk is full' });
+  expect(problems.map(({ status }) => status)).toEqual([
+    'm: a disk is full',
+    'the leg of m on b is out',
+  ]);
 });

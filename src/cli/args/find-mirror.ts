@@ -80,7 +80,7 @@ export function chooseMirror(paths: StatePaths, name: string | null): string {
   const [chosen, ...others] = active.length > 0 ? active : names;
   if (chosen === undefined) {
     const hint = 'create one: mirrorctl create NAME LEG LEG; to try it: mirrorctl demo';
-    throw new MirrorError('MIRROR_UNKNOWN', 'there are no mirrors', {}, hint);
+    throw new MirrorError('MIRROR_UNKNOWN', 'there are no mirrors', { knownMirrors: 0 }, hint);
   }
   if (others.length === 0) return chosen;
   const hint = `there are several mirrors: ${[chosen, ...others].join(', ')}`;

@@ -11,6 +11,7 @@ import { formatActivity, formatFaultState } from '../../status/format-activity.t
 import { formatCopies } from '../../status/verdict/verdict-words.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
+import { noteCluster } from '../output/cluster-hint.ts';
 import { printAnswer } from '../output/print-answer.ts';
 import { tableLines } from '../output/text-layout.ts';
 
@@ -36,6 +37,7 @@ export const command: Command = {
     }
     const listed = await listStatuses(paths, environment);
     printAnswer(environment, flags, documentOf(listed), formatList(listed));
+    if (listed.length === 0) noteCluster(environment);
     return EXIT.ok;
   },
 };

@@ -4,6 +4,7 @@ import { EXIT } from '../../core/errors.ts';
 import { type Listed, listStatuses } from '../../mirror/mirror.ts';
 import { statePathsFor } from '../args/find-mirror.ts';
 import type { Command } from '../command.ts';
+import { noteCluster } from '../output/cluster-hint.ts';
 import { printAnswer } from '../output/print-answer.ts';
 import { twoColumns } from '../output/text-layout.ts';
 import { documentOf, formatList } from './list.ts';
@@ -21,6 +22,7 @@ export const command: Command = {
     const next = steps.map(([words]) => words);
     const lines = [...formatList(listed), '', 'next:', ...twoColumns(steps, Infinity, '  ')];
     printAnswer(environment, flags, { ...documentOf(listed), next }, lines);
+    if (listed.length === 0) noteCluster(environment);
     return EXIT.ok;
   },
 };

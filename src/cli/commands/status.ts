@@ -27,6 +27,7 @@ import {
 import type { Command } from '../command.ts';
 import { formatStatusLine } from '../dm/status-line.ts';
 import { type Environment, hasScreenReader, type TextKind } from '../environment.ts';
+import { noteCluster } from '../output/cluster-hint.ts';
 import { nameDevice } from '../output/device-names.ts';
 import { fitLine } from '../output/fit-line.ts';
 import { formatMetrics } from '../output/format-metrics.ts';
@@ -129,6 +130,7 @@ export const command: Command = {
     const code = printOnce(environment, listed, form, flags);
     // A monitor must not wait for the search.
     if (format !== 'text' || flags.has('check')) return code;
+    if (listed.length === 0) noteCluster(environment);
     for (const status of split(listed).mirrors)
       await printFindings(environment, paths, status, isScreen);
     return code;

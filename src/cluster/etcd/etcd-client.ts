@@ -235,7 +235,12 @@ export class EtcdClient {
     const message = `${count} of ${Math.max(count, members.length)} etcd members answer, but they cannot decide`;
     const hint =
       count < members.length
-        ? 'start the others: more than half of all members must run'
+        ? [
+            step('start the others: more than half of all members must run'),
+            ...(this.access.isOfCluster
+              ? [step('if they are lost: ', healthCommand(this.access))]
+              : []),
+          ]
         : [
             step(
               'their disks or their network may be slow, or other members are down: ',
