@@ -39,6 +39,9 @@ import { BASE, CLUSTER_BYTES, encodeHeader, type Header } from './qcow2-format.t
 const { O_RDONLY, O_RDWR, O_CREAT, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
 const ACCESS = { read: O_RDONLY, write: O_RDWR, create: O_RDWR | O_CREAT } as const;
 export const PART = 'backup.part';
+/** Unlike PART, these two outlast a job that fails; see fetched-increment.ts. */
+export const FETCHED = 'fetched.part';
+export const FETCHED_LIST = 'fetched.list';
 /**
  * The file that is about to replace a merged backup. It ends in .qcow2, so that it is read as a backup if the
  * rename fails after it has deleted its target.
@@ -84,8 +87,20 @@ export function withLockedDirectory<Result>(
 ): Promise<Result> {
   return withDirectory(place, (lock) => {
     refuseLocked(lock.open('.lock', 'create'), place, 'write');
-    return withDirectory(place, use).finally(() => removeQuietly(lock.pathOf(PART)));
+    return withDirectory(place, use)
+      .catch((error: unknown) => {
+        if (!isWorthKeeping(lock, error))
+          for (const file of [FETCHED, FETCHED_LIST]) removeQuietly(lock.pathOf(file));
+        throw error;
+      })
+      .finally(() => removeQuietly(lock.pathOf(PART)));
   });
+}
+
+/** What a job has fetched must not keep a disk full, on which the removal of old backups may need room. */
+function isWorthKeeping(directory: BackupDirectory, error: unknown): boolean {
+  const { errno } = error instanceof MirrorError ? error.facts : {};
+  return !isNoSpace(String(errno)) && tryOrNull(() => directory.statOf(FETCHED_LIST)?.size) !== 0;
 }
 
 /** Turns an error of the system into BACKUP_FAILED. Returns other errors as they are. */

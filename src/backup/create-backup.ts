@@ -4,7 +4,7 @@
  *   lock ─▶ mend ─▶ plan ─▶ ask ─▶ look for damage ─▶ copy one moment ─▶ judge ─▶ name it ─▶ prune
  *
  * The first backup is copied into base.raw, so a job that is killed keeps its progress. A later one
- * changes no earlier data until it has its name.
+ * changes no earlier data until it has its name, and keeps its progress only if it is fetched.
  */
 
 import fs from 'node:fs';
@@ -20,6 +20,7 @@ import type { BackupHistory } from '../schema/backup-record.ts';
 import type { BackupDirectory } from './backup-directory.ts';
 import {
   DAMAGE_FOUND,
+  FETCHED,
   fileFailed,
   isFullDisk,
   nextTime,
@@ -31,6 +32,7 @@ import { fileAt, isUsable, nameOf, seqOf, spanOf, timeOf } from './backup-series
 import { recordBreak } from './broken-line.ts';
 import { formatTotal, NewSums, sumOf } from './cluster-sums.ts';
 import { copyMoment, type Moment, type MomentListener } from './copy-moment.ts';
+import { FetchedIncrement, removeFetched } from './fetched-increment.ts';
 import type { FreezeCommands } from './freeze-commands.ts';
 import type { BackupFacts, NewIncrement, RawImage } from './images.ts';
 import type { JobWatcher } from './job-watcher.ts';
@@ -194,10 +196,8 @@ async function addBackup(
   const { finding, sums, damage } = await survey(directory, plan, watcher);
   const hadRecord = directory.has(DAMAGE_FOUND);
   const first = directory.backups.length === 0 ? beginBase(directory, facts.sizeBytes) : null;
-  const increment = directory.begin(
-    facts.sizeBytes,
-    previous?.image ?? (directory.base as RawImage),
-  );
+  const isFetched = request.isRemote && first === null;
+  const increment = beginIncrement(directory, plan, isFetched, watcher);
   const copier = new ViewCopier({ image: first ?? increment, sums, damage }, request, watcher);
   const note = previous?.image.header.note;
   const job = { ...request, facts, copier, watcher };
@@ -218,10 +218,31 @@ async function addBackup(
   if (first !== null) directory.flushAndStamp(first.fd);
   const storedBytes = fs.fstatSync((first ?? increment).fd).blocks * 512;
   directory.flushAndStamp(increment.fd);
-  directory.rename(PART, file);
+  directory.rename(isFetched ? FETCHED : PART, file);
+  removeFetched(directory);
   directory.remove(UNFINISHED);
   if (hadRecord) directory.remove(DAMAGE_FOUND);
   return { file, findings, storedBytes, readBytes: copier.readBytes };
+}
+
+function beginIncrement(
+  directory: BackupDirectory,
+  { facts, previous }: BackupPlan,
+  isFetched: boolean,
+  watcher: JobWatcher,
+): NewIncrement {
+  const below = previous?.image ?? (directory.base as RawImage);
+  if (!isFetched) {
+    removeFetched(directory);
+    return directory.begin(facts.sizeBytes, below);
+  }
+  directory.remove(PART);
+  const increment = FetchedIncrement.open(directory, facts.sizeBytes, below);
+  if (increment.earlierBytes > 0) {
+    const size = formatBytes(increment.earlierBytes);
+    watcher.say(`an earlier job has fetched ${size}, of which only changes are fetched again`);
+  }
+  return increment;
 }
 
 /** Asks the mirror about the previous backup again, because the job's own reads may have revealed damage. */

@@ -38,6 +38,8 @@ export interface Image {
 
 export interface WritableImage extends Image {
   write(cluster: number, data: Uint8Array): void;
+  /** Reads what a failed job has fetched for the cluster, which may be wrong. False: there is nothing. */
+  readEarlier?(cluster: number, into: Uint8Array): boolean;
 }
 
 export const NO_IMAGE: Image = { sizeBytes: 0, read: () => true, nextData: (_, end) => end };
@@ -288,37 +290,50 @@ export function readHeader(fd: number, which: 'first' | 'copy' | 'repaired'): He
 /** The part of a note that does not describe the tables of its file. */
 export type BackupFacts = Omit<BackupNote, 'ownSum' | 'clusters' | 'tables' | 'tablesCrc'>;
 
+/** The table that has the entry of `cluster`. It is added if necessary. */
+export function tableFor(tables: Map<number, Table>, cluster: number): Table {
+  const index = Math.floor(cluster / TABLE_ENTRIES);
+  const table = tables.get(index) ?? new Uint32Array(TABLE_ENTRIES);
+  tables.set(index, table);
+  return table;
+}
+
 /** Keeps its tables in memory until `finish`: 32 KiB for each 512 MiB of the mirror that has a change. */
 export class NewIncrement extends Increment implements WritableImage {
-  readonly #tables = new Map<number, Table>();
-  #clusters = 0;
+  protected readonly tables = new Map<number, Table>();
+  /** The number of clusters after the header that are given out. */
+  protected places = 0;
 
   protected tableAt(index: number): Table | undefined {
-    return this.#tables.get(index);
+    return this.tables.get(index);
   }
 
   /** A cluster that has a place in the file keeps it, even if it becomes zeroes, so no place is left unused. */
   write(cluster: number, data: Uint8Array): void {
-    const [index, entry] = [Math.floor(cluster / TABLE_ENTRIES), cluster % TABLE_ENTRIES];
-    const table = this.#tables.get(index) ?? new Uint32Array(TABLE_ENTRIES);
-    this.#tables.set(index, table);
+    const [table, entry] = [tableFor(this.tables, cluster), cluster % TABLE_ENTRIES];
     if (table[entry] === 0 || table[entry] === ZEROES) {
-      table[entry] = areZeroes(data) ? ZEROES : ++this.#clusters;
+      table[entry] = areZeroes(data) ? ZEROES : this.allocate(cluster);
     }
     if (table[entry] !== ZEROES) this.file.write((table[entry] as number) * CLUSTER_BYTES, data);
   }
 
+  /** Returns the place for a cluster that has none. */
+  protected allocate(_cluster: number): number {
+    this.places += 1;
+    return this.places;
+  }
+
   get isUnchanged(): boolean {
-    return this.#tables.size === 0;
+    return this.tables.size === 0;
   }
 
   /** Writes all but the data. Does not flush. */
   finish(backing: string, facts: BackupFacts, sums: Iterable<Uint8Array>): void {
     const { fd, sizeBytes } = this;
-    const counts = { clusters: this.#clusters, tables: this.#tables.size };
+    const counts = { clusters: this.places, tables: this.tables.size };
     const layout = layoutOf(sizeBytes, counts);
     let [at, tablesCrc] = [layout.l2, 0];
-    for (const bytes of encodeTables(layout, this.#tables)) {
+    for (const bytes of encodeTables(layout, this.tables)) {
       writeAt(fd, bytes, at * CLUSTER_BYTES);
       tablesCrc = zlib.crc32(bytes, tablesCrc);
       at += clustersIn(bytes.length);
@@ -331,6 +346,10 @@ export class NewIncrement extends Increment implements WritableImage {
     const note = { ...facts, ownSum: undefined, ...counts, tablesCrc };
     const header = encodeHeader({ sizeBytes, backing, note });
     if (note.sums !== undefined) writeAt(fd, header, end);
-    writeAt(fd, header, 0);
+    this.writeHeader(header);
+  }
+
+  protected writeHeader(header: Uint8Array): void {
+    writeAt(this.fd, header, 0);
   }
 }

@@ -108,10 +108,19 @@ export class ViewCopier {
     if (totalBytes === 0) return;
     const advance = this.#watcher.begin(doing, totalBytes);
     const inFlight = PIECES_IN_FLIGHT[this.#options.isRemote ? 'remote' : 'local'];
-    const fetch = async (piece: Piece): Promise<[Piece, Buffers]> => [
-      piece,
-      await this.#fetch(view, piece, pass.isFull),
-    ];
+    // The reads are sent in the order of the pieces. Otherwise a piece that needs digests first would arrive
+    // after all later ones, and a connection that never lasts for all of them would store nothing.
+    let earlier: Promise<unknown> = Promise.resolve();
+    const fetch = async (piece: Piece): Promise<[Piece, Buffers]> => {
+      const buffers = this.#readStored(piece, pass.isFull);
+      const turn = Promise.all([this.#findMissing(view, piece, buffers), earlier]);
+      earlier = turn.then(() => {});
+      // The piece itself reports the failure.
+      earlier.catch(() => {});
+      const [missing] = await turn;
+      await this.#fetch(view, piece, missing, buffers);
+      return [piece, buffers];
+    };
     for await (const [piece, buffers] of inOrder(
       this.#pieces(view, { ...pass }),
       inFlight,
@@ -181,7 +190,7 @@ export class ViewCopier {
     if (this.#nextAtMs > now) await sleep(this.#nextAtMs - now, { signal });
   }
 
-  async #fetch(view: ViewClient, piece: Piece, isFull: boolean): Promise<Buffers> {
+  #readStored(piece: Piece, isFull: boolean): Buffers {
     const buffers = this.#free.pop() ?? { stored: newPiece(), viewed: newPiece(), isReadable: [] };
     const { stored, viewed } = buffers;
     const [first, count] = [clustersIn(piece.offset), clustersIn(piece.length)];
@@ -190,16 +199,48 @@ export class ViewCopier {
       this.#read(first + at, clusterOf(stored, at)),
     );
     viewed.fill(0, piece.isHole ? 0 : piece.length, count * CLUSTER_BYTES);
-    if (piece.isHole) return buffers;
-    const mayBeEqual = this.#options.isRemote && !areZeroes(stored, 0, piece.length);
-    if (mayBeEqual) stored.copy(viewed, 0, 0, piece.length);
-    const parts = mayBeEqual ? await findDifferences(view, piece, stored) : [piece];
-    const reads = parts.map(async ({ offset, length }) => {
+    return buffers;
+  }
+
+  /**
+   * Returns the bytes that the mirror has to send. All others are put into `viewed`, from the image or from
+   * an earlier job, whichever has the digest of the mirror.
+   */
+  async #findMissing(
+    view: ViewClient,
+    piece: Piece,
+    { stored, viewed }: Buffers,
+  ): Promise<ByteRanges> {
+    if (piece.isHole) return [];
+    if (!this.#options.isRemote) return [piece];
+    const clusters = [...unitsOf(piece, CLUSTER_BYTES)];
+    const hasEarlier = clusters.map(({ offset }, at) =>
+      this.#image.readEarlier?.(clustersIn(offset), clusterOf(viewed, at)),
+    );
+    viewed.fill(0, piece.length, clusters.length * CLUSTER_BYTES);
+    if (!hasEarlier.includes(true) && areZeroes(stored, 0, piece.length)) return [piece];
+    const digests = await view.digests(piece);
+    const missing = clusters.filter(({ length }, at) => {
+      const data = clusterOf(viewed, at).subarray(0, length);
+      if (hasEarlier[at] && hasDigest(data, digestAt(digests, at))) return false;
+      if (areZeroes(digestAt(digests, at))) data.fill(0);
+      else clusterOf(stored, at).copy(data);
+      return !hasDigest(data, digestAt(digests, at));
+    });
+    return joinRanges(missing);
+  }
+
+  async #fetch(
+    view: ViewClient,
+    piece: Piece,
+    missing: ByteRanges,
+    { viewed }: Buffers,
+  ): Promise<void> {
+    const reads = missing.map(async ({ offset, length }) => {
       await view.read(offset, viewed.subarray(offset - piece.offset).subarray(0, length));
       this.readBytes += length;
     });
     await Promise.all(reads);
-    return buffers;
   }
 
   #read(cluster: number, into: Buffer): boolean {
@@ -236,18 +277,10 @@ const newPiece = (): Buffer => Buffer.alloc(PIECE_CLUSTERS * CLUSTER_BYTES);
 const clusterOf = (piece: Buffer, at: number): Buffer =>
   piece.subarray(at * CLUSTER_BYTES, (at + 1) * CLUSTER_BYTES);
 
-async function findDifferences(
-  view: ViewClient,
-  piece: Piece,
-  stored: Buffer,
-): Promise<ByteRanges> {
-  const theirs = await view.digests(piece);
-  const ours = new Uint8Array(theirs.length);
-  putDigests(stored.subarray(0, piece.length), CLUSTER_BYTES, ours);
-  const clusters = [...unitsOf(piece, CLUSTER_BYTES)];
-  return joinRanges(
-    clusters.filter((_, at) => Buffer.compare(digestAt(ours, at), digestAt(theirs, at)) !== 0),
-  );
+function hasDigest(cluster: Buffer, digest: Uint8Array): boolean {
+  const own = Buffer.alloc(digest.length);
+  putDigests(cluster, CLUSTER_BYTES, own);
+  return own.equals(digest);
 }
 
 /** Yields the results in the order of `items`, of which up to `limit` are in flight. */

@@ -84,8 +84,8 @@ export class BackedUpMirror {
     return path.join(this.directory, `${name}.qcow2`);
   }
 
-  async write(offset: number, length = 4 * KIB): Promise<void> {
-    const [client, bytes] = [await this.mirror.connect(), randomBytes(length)];
+  async write(offset: number, length = 4 * KIB, bytes = randomBytes(length)): Promise<void> {
+    const client = await this.mirror.connect();
     await client.write(offset, bytes);
     await client.flush();
     client.close();

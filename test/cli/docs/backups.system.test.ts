@@ -52,7 +52,7 @@ function recipe(heading: string) {
       MIRRORCTL_STATE_DIR: m.mirror.stateDir,
       TMPDIR: m.at('.'),
     };
-    return execa('bash', ['-c', [before, ...script].join('\n')], {
+    return execa('bash', ['-c', ['mountpoint() { true; }', before, ...script].join('\n')], {
       cwd: m.at('.'),
       env,
       reject: false,
@@ -118,6 +118,8 @@ const backUpOffSite = recipe('Keep a disk off site');
 test('a disk that is kept off site gets only what has changed since its own backup', async () => {
   const m = await backedUp();
   const run = () => backUpOffSite(m);
+  await backUpOffSite(m, {}, 'mountpoint() { false; }');
+  expect(fs.readdirSync(m.at('mnt'))).toEqual([]);
   await succeeds(run());
   await m.backUp();
   const { exitCode, stdout, stderr } = await run();
@@ -223,9 +225,12 @@ testUnless(missing('openssl'))(
     const m = await BackedUpMirror.start({ Kind: ScratchMirror });
     onTestFinished(async () => void (await m.run('deactivate m --yes')));
     const address = `127.0.0.1:${(await freePorts(1))[0]}`;
-    const words = { '0.0.0.0:10810': address, 'host1:10810': address };
+    const words = { '0.0.0.0:10806': address, 'host1:10806': address };
     expect((await offSite(m, words, 'openssl() { echo 00; false; }')).exitCode).not.toBe(0);
-    expect([fs.readdirSync(m.at('etc')), (await m.mirror.status()).active]).toEqual([[], true]);
+    expect([fs.readdirSync(m.at('etc/mirrorctl')), (await m.mirror.status()).active]).toEqual([
+      [],
+      true,
+    ]);
     await succeeds(offSite(m, words));
     expect(holds(m, 'srv/m0/base.raw')).toBe(true);
   },
