@@ -1,6 +1,6 @@
 /**
  * Loads the chunks of the built program from the code that compile-chunks.ts has stored, because to
- * compile them takes a third of an activation. Loading this module is enough, once in each thread.
+ * compile them takes much of an activation. Loading this module is enough, once in each thread.
  *
  *   dist/compiled/RUNTIME/CHUNK    CRC-32 of the source and the code │ V8's code
  *

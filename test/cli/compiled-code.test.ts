@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { scratchDirectory } from '../scratch-directory.ts';
 
 const HOME = path.resolve(import.meta.dirname, '../..');
-const LOADER = ['compiled-code.js', 'compile-chunks.js', 'v8-flags.js', 'rolldown-runtime.js'];
+const LOADER = ['compiled-code.js', 'compile-chunks.js', 'rolldown-runtime.js'];
 const NOBODY = 65_534;
 
 /** Prints for each script whether V8 has taken its compiled code. */
@@ -30,7 +30,6 @@ function build() {
   }
   const chunk = path.join(chunks, 'one.js');
   fs.writeFileSync(chunk, 'console.log("old")');
-  fs.writeFileSync(path.join(chunks, 'engine-worker.js'), '');
   node('compile-chunks.js');
   const compiled = path.join(cwd, 'dist/compiled');
   const code = path.join(compiled, fs.readdirSync(compiled)[0], 'one.code');

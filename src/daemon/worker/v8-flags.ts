@@ -1,6 +1,6 @@
 /**
- * The flags with which a daemon tunes V8. After a change of its flags, V8 rejects the compiled code that
- * Node.js has for its own modules, so the next thread takes twice as long to start.
+ * The flags with which a daemon tunes V8. After a change of its flags, V8 rejects all compiled code, also that
+ * of Node.js itself, so the next thread takes twice as long to start.
  */
 import { availableParallelism } from 'node:os';
 
@@ -13,12 +13,20 @@ const INLINING_FLAGS =
     ? ['--max-inlined-bytecode-size=1000', '--max-inlined-bytecode-size-cumulative=3000']
     : [];
 
+/**
+ * After an idle period V8 would shrink the young generation to 1 MiB, and then collect it 150 times a
+ * second. A minimum must be set before the thread starts, which only from Node.js 24 on leaves compiled
+ * code valid. Earlier versions let it grow back in one step instead.
+ */
+const HAS_MINIMUM = Number.parseInt(process.versions.node, 10) >= 24;
+
 export const V8_FLAGS = {
-  /**
-   * For all threads that start later. After an idle period V8 would shrink the young generation to
-   * 1 MiB, and then collect it 150 times a second.
-   */
-  atStart: ['--min-semi-space-size=8'],
-  /** The old generation would grow to four times its live size. */
-  whenServing: ['--heap-growing-percent=30', ...INLINING_FLAGS],
+  /** For all threads that start later. */
+  atStart: HAS_MINIMUM ? ['--min-semi-space-size=8'] : [],
+  whenServing: [
+    // The old generation would grow to four times its live size.
+    '--heap-growing-percent=30',
+    ...(HAS_MINIMUM ? [] : ['--semi-space-growth-factor=8']),
+    ...INLINING_FLAGS,
+  ],
 };

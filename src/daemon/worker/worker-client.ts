@@ -21,7 +21,7 @@ import type {
   WorkerAnswer,
 } from './worker-messages.ts';
 
-/** Three semi-spaces of the size in `V8_FLAGS`. Under load V8 would let them grow to several times that. */
+/** Three semi-spaces of 8 MiB. Under load V8 would let them grow to several times that. */
 const YOUNG_GENERATION_MIB = 24;
 
 /** The worker is started from the sources or from the compiled files, like this module. */
