@@ -268,7 +268,7 @@ function differingSectors(contents: readonly Buffer[]): ByteRange | null {
 /** Surveys whole blocks on at least one leg. */
 export interface SurveyJob extends CompareJob {
   readonly uncached: boolean;
-  /** False: a stretch with equal digests is not read, and gets the sums of zeroes. */
+  /** False: a stretch in which no legs differ gets the sums of zeroes. With equal digests, it is not read. */
   readonly needsSums: boolean;
 }
 
@@ -307,9 +307,9 @@ export function* surveyLegs(access: CopyAccess, job: SurveyJob): Steps<SurveyOut
     const contents = yield* readLegs(access, legs, range);
     const [model] = contents;
     if (model === undefined) break;
-    sums.set(sumsOf(model), first);
-    if (contents.every((other) => other === model || other.equals(model))) continue;
-    differences.push(...findDifferences(readable(legs), contents, first));
+    const found = [...findDifferences(readable(legs), contents, first)];
+    if (job.needsSums || found.length > 0) sums.set(sumsOf(model), first);
+    differences.push(...found);
   }
   for (const { buffer, error } of legs) release(buffer, [error]);
   return { unreadable: failuresOf(legs), sums, differences };
@@ -334,7 +334,9 @@ function* findDifferences(
   contents: readonly Buffer[],
   first: number,
 ): Generator<Difference> {
-  for (let at = 0; at < (contents[0] as Buffer).length; at += SUM_BLOCK_BYTES) {
+  const [model, ...others] = contents as [Buffer, ...Buffer[]];
+  if (others.every((other) => other.equals(model))) return;
+  for (let at = 0; at < model.length; at += SUM_BLOCK_BYTES) {
     const blocks = contents.map((data) => data.subarray(at, at + SUM_BLOCK_BYTES));
     const equal = Map.groupBy(legs, (_, place) =>
       blocks.findIndex((block) => block.equals(blocks[place] as Buffer)),

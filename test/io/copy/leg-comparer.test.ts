@@ -9,7 +9,7 @@ import { backendAccess, carryOut, localTraits } from '../../../src/io/copy/copy-
 import { CopyPool } from '../../../src/io/copy/copy-pool.ts';
 import { DescriptorAccess } from '../../../src/io/copy/descriptor-access.ts';
 import type { CompareJob, CompareOutcome } from '../../../src/io/copy/leg-comparer.ts';
-import { compareLegs } from '../../../src/io/copy/leg-comparer.ts';
+import { compareLegs, type SurveyOutcome, surveyLegs } from '../../../src/io/copy/leg-comparer.ts';
 import { FsBackend } from '../../../src/io/files/fs-backend.ts';
 import { HeapPayloadPool } from '../../../src/nbd/server/payload-buffers.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
@@ -175,4 +175,18 @@ test('the copy pool returns the same result', async () => {
   const outcome = await new Promise((done) => pool.run({ kind: 'compare', job, done }));
   expect(outcome).toEqual(compare(legs, job));
   await pool.close();
+});
+
+test.each([
+  { needsSums: true, fill: 1, hasSum: true },
+  { needsSums: false, fill: 2, hasSum: true },
+  { needsSums: false, fill: 1, hasSum: false },
+])('a survey computes no sums that nothing needs: %o', ({ needsSums, fill, hasSum }) => {
+  const legs = legsWith(Buffer.alloc(4096, 1), Buffer.alloc(4096, fill));
+  const access = new DescriptorAccess(legs, (_, call) => call());
+  const job = { ...jobOver(legs, 0, 4096), uncached: true, needsSums };
+  const outcomes: SurveyOutcome[] = [];
+  carryOut(access, surveyLegs(access, job), (outcome) => outcomes.push(outcome));
+  expect(outcomes[0].differences).toHaveLength(fill === 1 ? 0 : 1);
+  expect(outcomes[0].sums?.[0] !== 0).toBe(hasSum);
 });
