@@ -29,6 +29,7 @@ export class ClientTurns {
   /** Null: the work does not yield. */
   #turn: { kind: 'slice' | 'pause'; began: number; requests: number; bytes: number } | null = null;
   #pauseEndsAt = 0;
+  #hasPaused = false;
 
   /** `costMax`: the share of their rate that clients may lose. */
   constructor(clients: ClientLoad, costMax: number) {
@@ -47,7 +48,9 @@ export class ClientTurns {
 
   recordIdle(now: number): void {
     if (this.#turn === null || !this.#isSliceOver(now)) return;
-    const sliceMs = now - this.#turn.began;
+    // The first slice may have waited for a thread to start, and its cost is not known yet.
+    const sliceMs = this.#hasPaused ? now - this.#turn.began : SLICE_MS;
+    this.#hasPaused = true;
     this.#begin('pause', now);
     const { slice, pause } = this.#rates;
     const cost = pause.perMs > 0 ? 1 - slice.perMs / pause.perMs : 1;

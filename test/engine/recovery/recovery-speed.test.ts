@@ -186,3 +186,13 @@ test.each([
     expect(speed.allows(600, 0)).toBe(true);
   },
 );
+
+test('the first pause is short, although the first slice has waited for a thread to start', () => {
+  const clients = new ClientLoad();
+  const speed = new RecoverySpeed('recovery', clients, 1);
+  clients.recordRequest();
+  speed.recordStart(REGION_MIB * MIB, 0);
+  speed.recordIdle(1000);
+  expect(speed.allows(1250, 0)).toBe(false);
+  expect(speed.allows(1300, 0)).toBe(true);
+});
