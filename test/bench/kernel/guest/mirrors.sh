@@ -7,11 +7,10 @@
 #   wait_in_sync
 #   stop
 mirror() {
-  case $MIRROR in
-    md | dm | drbd) "${MIRROR}_$1" ;;
-    *) "mirrorctl_$1" ;;
-  esac
+  if is_build; then "mirrorctl_$1"; else "${MIRROR}_$1"; fi
 }
+
+is_build() { [[ ! $MIRROR =~ ^(md|dm|drbd)$ ]]; }
 
 # A mirror in the kernel cannot be killed. So its metadata is saved under load, and put back after it has stopped.
 imitate_crash() { # BLOCK_OF_256_KIB DISK…

@@ -1,5 +1,5 @@
 # The scenes. prepare_SCENE makes the disks, and play_SCENE measures the mirror in $MIRROR. client.c explains the
-# arguments of `client`.
+# arguments of `client`. A name that ends in -cold has the first seconds of a daemon under that load.
 LARGE_MIB=$((2 << 20))
 SMALL_MIB=1536
 
@@ -28,21 +28,23 @@ measure() { # NAME, and the arguments of the client from KIND to COUNT
 play_loads() {
   SEED=$((ROUND * 100))
   mirror create_equal
-  # V8 compiles the code for requests, which touch only the first MiB.
-  must client "$DEVICE" write 4 8 0 1 5 6000 1
+  # V8 compiles the code for requests, which touch only the first extent. Each new kind of load lets it compile again.
+  measure write-qd32-cold write 4 32 0 64 1.5 100000
+  must client "$DEVICE" write 4 8 0 64 5 6000 1
   must client "$DEVICE" commit 4 1 0 1 1 1000 1
 
   measure commit-first-seconds commit 4 1 8192 6144 2 4000
-  must client "$DEVICE" write 4 32 8192 6144 3 5000 2
+  must client "$DEVICE" write 4 32 8192 6144 4 30000 2
   measure write-qd1 write 4 1 8192 6144 2 4000
   measure write-qd32 write 4 32 8192 6144 2 10000
   measure commit commit 4 1 8192 6144 3 3000
 
   drop_caches
-  must client "$DEVICE" read 4 32 16384 6144 1 4000 2
+  must client "$DEVICE" read 4 32 16384 6144 2 15000 2
   measure read-qd1 read 4 1 8192 6144 1 2000
   measure read-qd32 read 4 32 8192 6144 1 6000
 
+  must client "$DEVICE" write-stream 1024 4 2048 128 5 128 2
   measure write-stream write-stream 1024 4 1024 256 5 256
   drop_caches
   measure read-stream read-stream 1024 4 1024 256 5 256
@@ -51,7 +53,18 @@ play_loads() {
   measure commit-48G commit 4 1 65536 49152 15 10000
   measure write-2T-qd1 write 4 1 0 $LARGE_MIB 15 10000
   measure write-2T-qd32 write 4 32 0 $LARGE_MIB 3 10000
+  if is_build; then measure_rebuilt_range; fi
   mirror stop
+}
+
+# While a leg lacks writes, mirrorctl keeps no extents marked, so each write to a large range waits for a mark.
+measure_rebuilt_range() {
+  [[ write-qd32-rebuilt =~ $ONLY ]] || return 0
+  run_build recovery throttle m 1M/s
+  run_build leg fail m $LEG_B --yes
+  must client "$DEVICE" write 4 32 1048576 65536 1 200 3
+  run_build leg clear m $LEG_B
+  measure write-qd32-rebuilt write 4 32 32768 6144 2 5000
 }
 
 # rebuild: the first copy of a small mirror whose legs are full, alone and beside writers.
@@ -80,7 +93,9 @@ play_rebuild() {
   sleep 1
   measure_recovery rebuild sleep 1.5
   measure_recovery rebuild+commit run_client commit 4 1 0 $SMALL_MIB 2 100000 "$ROUND"
-  measure_recovery rebuild+write-qd32 run_client write 4 32 0 $SMALL_MIB 1.5 100000 "$ROUND"
+  measure_recovery rebuild+write-qd32-cold run_client write 4 32 0 $SMALL_MIB 1.5 100000 "$ROUND"
+  must client "$DEVICE" write 4 32 0 $SMALL_MIB 2 100000 8
+  measure_recovery rebuild+write-qd32 run_client write 4 32 0 $SMALL_MIB 1.5 100000 9
   mirror stop
 }
 
@@ -109,6 +124,7 @@ play_crash() {
   crash_under_load
   mirror restart
   must client "$DEVICE" read 4 1 0 1 1 1 1
-  measure_recovery crash+commit run_client commit 4 1 0 1024 3 100000 7
+  measure_recovery crash+commit-cold run_client commit 4 1 0 1024 3 100000 7
+  measure_recovery crash+commit run_client commit 4 1 0 1024 2 100000 8
   mirror stop
 }
