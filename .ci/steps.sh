@@ -6,6 +6,8 @@ COUNTS=$RESULTS/counts
 FAILURES=$RESULTS/failures
 # A line for each step: its stage, its wall seconds and its processor seconds.
 TIMES=$RESULTS/times
+# A line for each run of a test file: its processor seconds and its name (test/processor-seconds.ts).
+FILE_SECONDS=$RESULTS/seconds
 # No step runs beyond this minute of the run.
 LAST_MINUTE=89
 # The words before the command of each step, such as `nice`.
@@ -19,29 +21,29 @@ begin_run() {
   trap 'jobs -p | xargs --no-run-if-empty kill 2>/dev/null' EXIT
 }
 
-# print_minutes [BUDGETS]: BUDGETS has a line for each stage, with its name and its share of the processor time in
-# percent. To exceed a budget is no failure, because the shares differ between machines.
 print_minutes() {
-  awk -v seconds=$SECONDS -v budgets="${1-}" '
-    function row(name, wall, processor, rest) { printf "%-18s %7.1f %17.1f%s\n", name, wall / 60, processor / 60, rest }
-    function shareOf(stage, share) {
-      if (budgets == "" || total == 0) return ""
-      share = 100 * processor[stage] / total
-      return sprintf(" %6.1f %% %5.1f %%%s", share, budget[stage], share > budget[stage] ? "  over its budget" : "")
-    }
-    BEGIN { for (i = split(budgets, words, /[ \n]+/); i > 1; i -= 2) budget[words[i - 1]] = words[i] }
+  awk -v seconds=$SECONDS '
+    function row(name, wall, processor) { printf "%-18s %7.1f %17.1f\n", name, wall / 60, processor / 60 }
     !($1 in wall) { stages[++count] = $1 }
     { wall[$1] += $2; processor[$1] += $3; total += $3 }
     END {
-      printf "%-18s %7s %17s%s\n", "stage", "minutes", "processor minutes", budgets == "" ? "" : "    share  budget"
-      for (i = 1; i <= count; i++) row(stages[i], wall[stages[i]], processor[stages[i]], shareOf(stages[i]))
-      row("the whole run", seconds, total, "")
+      printf "%-18s %7s %17s\n", "stage", "minutes", "processor minutes"
+      for (i = 1; i <= count; i++) row(stages[i], wall[stages[i]], processor[stages[i]])
+      row("the whole run", seconds, total)
     }' $TIMES
 }
 
-# end_run [BUDGETS]: repeats what has failed, because the output is long.
+print_dearest_files() {
+  [ -s $FILE_SECONDS ] || return 0
+  echo "processor seconds of the dearest test files, with their children (all: $FILE_SECONDS):"
+  awk '{ seconds[$2] += $1 } END { for (file in seconds) printf "%5.0f s  %s\n", seconds[file], file }' $FILE_SECONDS |
+    sort -rn | sed -n 1,20p
+}
+
+# Repeats what has failed, because the output is long.
 end_run() {
-  print_minutes "$@"
+  print_dearest_files
+  print_minutes
   cat $FAILURES
   awk '{ passed += $1; failed += $2 }
     END { printf "%d passed, %d failed\n", passed, failed; exit failed > 0 || passed == 0 }' $COUNTS
@@ -119,13 +121,13 @@ unskipped_tests() {
 
 # reported_tests MINUTES NAME COMMAND...: leaves the skips to judge_reports, because another step may make up for them.
 reported_tests() {
-  counted_tests "$@" --reporter=default --reporter=json --outputFile="$(file_of "$2").json"
+  MIRRORCTL_SECONDS=$PWD/$FILE_SECONDS counted_tests "$@" --reporter=default --reporter=json --outputFile="$(file_of "$2").json"
 }
 
 # judge_reports [--all-files]
 judge_reports() {
   compgen -G "$RESULTS/*.json" >/dev/null || return 0
-  node --import ./test/loader/register.js test/ci-reports.ts "$@" .ci/allowed-skips $RESULTS/seconds $RESULTS/*.json \
+  node --import ./test/loader/register.js test/ci-reports.ts "$@" .ci/allowed-skips $RESULTS/*.json \
     2>>$FAILURES || count 0 1
 }
 

@@ -1,26 +1,21 @@
 /**
  * Judges the reports of all runs of vitest in .ci/run together:
  *
- *   test/ci-reports.ts [--all-files] ALLOWED_SKIPS SECONDS_FILE REPORT…
+ *   test/ci-reports.ts [--all-files] ALLOWED_SKIPS REPORT…
  *
- * Writes the seconds of each test file, and prints the slowest. Exits with 1 if a test has run in
- * none of the reports, and is not a line of the file ALLOWED_SKIPS. With `--all-files`, each file
- * of system tests must be in a report.
+ * Exits with 1 if a test has run in none of the reports, and is not a line of the file ALLOWED_SKIPS.
+ * With `--all-files`, each file of system tests must be in a report.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { listFiles } from './list-files.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '..');
-const SLOWEST_PRINTED = 20;
 
 /** One file in a JSON report of vitest. */
 export interface FileResult {
   readonly name: string;
-  /** Milliseconds. */
-  readonly startTime: number;
-  readonly endTime: number;
   readonly assertionResults: readonly { readonly fullName: string; readonly status: string }[];
 }
 
@@ -40,31 +35,15 @@ export function findNeverRun(files: readonly string[], results: readonly FileRes
   return [...absent, ...[...hasRun.keys()].filter((key) => hasRun.get(key) === false)];
 }
 
-/** Summed over the reports; the slowest file first. */
-export function secondsOfFiles(results: readonly FileResult[]): [file: string, seconds: number][] {
-  const seconds = new Map<string, number>();
-  for (const { name, startTime, endTime } of results) {
-    seconds.set(name, (seconds.get(name) ?? 0) + (endTime - startTime) / 1000);
-  }
-  return [...seconds].sort(([, one], [, other]) => other - one);
-}
-
 function judge(): void {
   const { values, positionals } = parseArgs({
     options: { 'all-files': { type: 'boolean' } },
     allowPositionals: true,
   });
-  const [allowedFile = '', secondsFile = '', ...reports] = positionals;
+  const [allowedFile = '', ...reports] = positionals;
   const results = reports
     .flatMap((report): FileResult[] => JSON.parse(readFileSync(report, 'utf8')).testResults)
     .map((result) => ({ ...result, name: path.relative(ROOT, result.name) }));
-  const lines = secondsOfFiles(results).map(
-    ([file, seconds]) => `${seconds.toFixed(0).padStart(5)} s  ${file}\n`,
-  );
-  writeFileSync(secondsFile, lines.join(''));
-  console.log(`the slowest test files (all: ${secondsFile}):`);
-  console.log(lines.slice(0, SLOWEST_PRINTED).join(''));
-
   const allowed = readFileSync(allowedFile, 'utf8').split('\n');
   const names = values['all-files'] ? listFiles(import.meta.dirname, /\.system\.test\.tsx?$/) : [];
   const files = names.map((name) => `test/${name}`);

@@ -3,8 +3,9 @@
  * module that they import is evaluated only once, and cannot register a hook for each of them.
  */
 import fc from 'fast-check';
-import { afterAll, vi } from 'vitest';
+import { afterAll, expect, vi } from 'vitest';
 import './equal-buffers.ts';
+import { startMeasuring } from './processor-seconds.ts';
 import { SEED } from './sample.ts';
 import { cleanUp } from './scratch-directory.ts';
 
@@ -17,7 +18,10 @@ Error.stackTraceLimit = 10;
 // The programs that tests start allocate memory as they do for users.
 delete process.env.GLIBC_TUNABLES;
 
+const endMeasuring = startMeasuring();
+
 afterAll(() => {
   vi.useRealTimers().restoreAllMocks().unstubAllEnvs().unstubAllGlobals();
   cleanUp();
+  endMeasuring(expect.getState().testPath);
 });

@@ -1,6 +1,6 @@
 /**
  * Vitest starts large files first. These are small but run for minutes, so the last of them would leave
- * the other cores idle. `.cache/ci/seconds` has the time of each file.
+ * the other cores idle. `.cache/ci/seconds` has the processor time of each file.
  */
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 

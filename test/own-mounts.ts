@@ -5,20 +5,27 @@
  */
 import { spawnSync } from 'node:child_process';
 import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer } from 'vitest/node';
+import { SECONDS_FILE } from './processor-seconds.ts';
 
 const NAME = 'own-mounts';
+/** tini adopts the detached daemons of the tests, so that their processor time is counted for their file. */
+const REAPER =
+  SECONDS_FILE !== undefined && spawnSync('tini', ['--version']).status === 0
+    ? ['tini', '-s', '--', 'setpriv', '--pdeathsig', 'KILL']
+    : [];
+const [PROGRAM, ...WORDS] = [...REAPER, 'unshare', '--mount'];
 
 class WorkerWithOwnMounts extends ForksPoolWorker {
   override readonly name = NAME;
 
   constructor(options: PoolOptions) {
-    super({ ...options, execArgv: ['--mount', process.execPath, ...options.execArgv] });
+    super({ ...options, execArgv: [...WORDS, process.execPath, ...options.execArgv] });
   }
 
   /** Vitest has no option for the program that it forks. */
   override start(): Promise<void> {
     const { execPath } = process;
-    process.execPath = 'unshare';
+    process.execPath = PROGRAM;
     try {
       return super.start();
     } finally {
