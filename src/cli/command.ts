@@ -15,7 +15,6 @@
 
 import type { ExitCode } from '../core/errors.ts';
 import type { ShownStatus } from '../schema/status/mirror-status.ts';
-import type { Operation } from '../status/admit.ts';
 import type { Argument, Flag } from './args/declared-arguments.ts';
 import type { Flags, Input } from './args/parse-arguments.ts';
 import type { Environment } from './environment.ts';
@@ -75,11 +74,8 @@ export interface Command {
   readonly usage?: string;
   /** The flags by their names after `--`; a negation is a flag of its own (`no-handle-errors`). */
   readonly flags: Readonly<Record<string, Flag>>;
-  /**
-   * A command that changes a mirror names its operation in status/admit.ts. `noMirror`: it changes
-   * something else, or makes a new mirror. Each value but false adds `-n/--dry-run`.
-   */
-  readonly changes: Operation | 'noMirror' | false;
+  /** It changes something, and so has `-n/--dry-run`. */
+  readonly changes: boolean;
   /** Adds `--yes`: the command asks on a terminal, and elsewhere it requires the flag. */
   readonly losesData?: boolean;
   readonly dashboard?: DashboardUse;

@@ -10,21 +10,18 @@ import { EXIT, type ExitCode, MirrorError } from '../core/errors.ts';
 import { nearestWord } from '../core/nearest-word.ts';
 import { findStatePaths } from '../state-dir/paths.ts';
 import { servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
-import { admitByFiles, DURING_ROLLBACK } from '../status/admit.ts';
-import { flagsOf, GLOBAL_FLAGS, MIRROR } from './args/common-arguments.ts';
-import { localMirrors, mirrorFor } from './args/find-mirror.ts';
+import { flagsOf, GLOBAL_FLAGS } from './args/common-arguments.ts';
 import { adviseOurForm } from './args/other-tools.ts';
 import {
   assignArguments,
   checkArguments,
   type Flags,
-  type Input,
   isFlag,
   parseArguments,
   readFlag,
   usageError,
 } from './args/parse-arguments.ts';
-import type { Command, CommandEntry } from './command.ts';
+import type { CommandEntry } from './command.ts';
 import { type Environment, expandHome } from './environment.ts';
 import { withClusterHint } from './output/cluster-hint.ts';
 import {
@@ -114,26 +111,11 @@ async function runCommand(
   // meow has erased them. Only the first one returns, because a hook or URI may contain a secret.
   environment.showArguments?.([...entry.name.split(' '), ...input.slice(0, 1)]);
   try {
-    admitCommand(command, environment, flags, assigned);
     return await command.run(environment, assigned, flags, table);
   } catch (error) {
     if (!(error instanceof MirrorError)) throw error;
     throw withServiceHint(withClusterHint(error, environment), environment, flags);
   }
-}
-
-/** A command whose first argument is not a mirror may change each mirror of this machine. */
-function admitCommand(
-  { changes, args }: Command,
-  environment: Environment,
-  flags: Flags,
-  input: Input,
-): void {
-  const rules: Readonly<Record<string, string>> = DURING_ROLLBACK;
-  if (changes === false || changes === 'noMirror' || rules[changes] !== 'refuse') return;
-  const named = args[0] === MIRROR ? [mirrorFor(environment, flags, input.one('NAME'))] : null;
-  for (const { paths, name } of named ?? localMirrors(environment, flags))
-    admitByFiles(changes, paths, name);
 }
 
 function withServiceHint(

@@ -1,9 +1,11 @@
 /**
- * Says for each operation which problems allow it, make it ask, or refuse it. The tables have no
+ * Says for each operation which problems allow it, make it ask, or refuse it. The table has no
  * default, so a new problem or operation does not compile until that is decided.
  *
  * Which bytes a change of legs or a removal would lose does not follow from a problem.
- * engine/changes/last-copy.ts works that out, under the lock of the change.
+ * engine/changes/last-copy.ts works that out, under the lock of the change. Nor does an unfinished
+ * rollback restrict the operations without a row, such as a change of legs: it may need them to be
+ * completed, and the daemon refuses all clients meanwhile.
  */
 
 import {
@@ -35,24 +37,7 @@ export const RULES = {
   removeMirror:   ['allow',  'allow',  'allow',  'allow',  'allow',  'ask',    'ask'],
 } as const satisfies Record<string, Row>;
 
-/**
- * cli/main.ts admits these operations before their commands start. It asks neither the daemon nor a
- * leg, which may hang, so an unfinished rollback is the only problem that can restrict them.
- */
-export const DURING_ROLLBACK = {
-  activate: 'allow',
-  detach: 'allow',
-  move: 'allow',
-  changeLegs: 'allow',
-  check: 'allow',
-  steerRecovery: 'allow',
-  acknowledge: 'allow',
-  changeSettings: 'allow',
-  changeLog: 'allow',
-  changeMachines: 'allow',
-} as const satisfies Record<string, 'allow' | 'refuse'>;
-
-export type Operation = keyof typeof RULES | keyof typeof DURING_ROLLBACK;
+type Operation = keyof typeof RULES;
 
 export interface Admission {
   readonly answer: Rule;
@@ -60,7 +45,7 @@ export interface Admission {
   readonly because: readonly ProblemId[];
 }
 
-export function admit(operation: keyof typeof RULES, known: ProblemLists): Admission {
+export function admit(operation: Operation, known: ProblemLists): Admission {
   const row: Row = RULES[operation];
   const ruleOf = (id: ProblemId): Rule => {
     const { danger } = PROBLEMS[id];
@@ -87,7 +72,6 @@ export const knowingOnly = (id: ProblemId, isFound: boolean): ProblemLists => ({
 export function admitByFiles(operation: Operation, paths: StatePaths, name: string): void {
   const rollback = findRollback(paths, name);
   if (rollback === null) return;
-  const rules: Row | Rule = { ...RULES, ...DURING_ROLLBACK }[operation];
-  const rule = typeof rules === 'string' ? rules : rules[DANGERS.indexOf('rollback')];
-  if (rule === 'refuse') throw rollback.error;
+  const row: Row = RULES[operation];
+  if (row[DANGERS.indexOf('rollback')] === 'refuse') throw rollback.error;
 }

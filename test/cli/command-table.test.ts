@@ -62,7 +62,7 @@ describe.each(COMMANDS)('$name', (entry) => {
   test('has -n if it changes something, and --yes if it can lose data', async () => {
     const { command } = await entry.load();
     const flags = flagsOf(command);
-    expect('dry-run' in flags).toBe(command.changes !== false);
+    expect('dry-run' in flags).toBe(command.changes);
     expect('yes' in flags).toBe(command.losesData === true);
     if (command.losesData) expect(command.changes).not.toBe(false);
   });

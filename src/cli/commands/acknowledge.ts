@@ -19,7 +19,7 @@ const failedJobs = (status: MirrorStatus): string[] =>
 export const command: Command = {
   args: [MIRROR],
   flags: {},
-  changes: 'acknowledge',
+  changes: true,
   dashboard: {
     label: 'Acknowledge the incidents',
     offers: (status) => [

@@ -99,7 +99,7 @@ export const command: Command = {
     ...TUI_FLAGS,
     ...PROGRESS_FLAG,
   },
-  changes: 'activate',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Activate the mirror',

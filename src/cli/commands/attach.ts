@@ -61,7 +61,7 @@ export const command: Command = {
     },
     ...PROGRESS_FLAG,
   },
-  changes: 'attach',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Attach and mount',

@@ -56,7 +56,7 @@ export const command: Command = withQuiet({
     throttle: { metavar: 'RATE', help: 'read at most so much of the mirror, such as 20MiB/s' },
     ...PROGRESS_FLAG,
   },
-  changes: 'makeBackup',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Back up',

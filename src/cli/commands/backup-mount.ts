@@ -38,7 +38,7 @@ export const backupMount: Command = {
     },
     ...PROGRESS_FLAG,
   },
-  changes: 'noMirror',
+  changes: true,
   dashboard: { label: 'Mount a backup', usual: ['--at'] },
   examples: [
     {
@@ -89,7 +89,7 @@ export const backupMount: Command = {
 export const backupUmount: Command = {
   args: [MOUNT_POINT],
   flags: {},
-  changes: 'noMirror',
+  changes: true,
   dashboard: { label: 'Unmount a backup' },
   examples: [{ words: 'mirrorctl backup umount /mnt', does: 'unmount the backup in /mnt' }],
   notes: ['The next job removes the old backups that were kept meanwhile.'],

@@ -37,7 +37,7 @@ export const command: Command = withQuiet({
     },
     ...PROGRESS_FLAG,
   },
-  changes: 'removeBackups',
+  changes: true,
   losesData: true,
   dashboard: { label: 'Remove old backups', usual: ['--keep'] },
   examples: [

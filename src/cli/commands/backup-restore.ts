@@ -48,7 +48,7 @@ export const command: Command = {
   ],
   usage: 'NAME|DIR FILE',
   flags: FLAGS,
-  changes: 'noMirror',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Restore a backup',

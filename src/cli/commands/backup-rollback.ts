@@ -34,7 +34,7 @@ export const command: Command = {
     },
     plain: PLAIN_FLAG,
   },
-  changes: 'rollBackActive',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Roll back to a backup',

@@ -72,7 +72,7 @@ export const command: Command = {
     'no-wait': { help: 'start the check and return immediately' },
     ...PROGRESS_FLAG,
   },
-  changes: 'check',
+  changes: true,
   losesData: true,
   dashboard: {
     offers: (status, region) => [...repairOffers(status), ...checkOffers(status, region)],

@@ -27,7 +27,7 @@ export const clusterInit: Command = {
       help: `the first of the ports: two for etcd, then one for each leg of a machine; default ${DEFAULT_PORT}`,
     },
   },
-  changes: 'noMirror',
+  changes: true,
   examples: [
     { words: 'mirrorctl cluster init host1 host2 host3', does: 'write a file for each machine' },
   ],
@@ -64,7 +64,7 @@ export const clusterJoin: Command = {
     },
     size: { metavar: 'SIZE', help: 'create the images that do not exist, with this size' },
   },
-  changes: 'changeMachines',
+  changes: true,
   losesData: true,
   dashboard: { usual: ['FILE', '--leg'] },
   examples: [
@@ -115,7 +115,7 @@ export const clusterEnable: Command = {
     },
     ...ENABLE_SETTINGS,
   },
-  changes: 'changeMachines',
+  changes: true,
   dashboard: { offers: () => [] },
   examples: [
     {
@@ -146,7 +146,7 @@ export const clusterGrow: Command = {
     },
   ],
   flags: {},
-  changes: 'changeLegs',
+  changes: true,
   dashboard: { offers: () => [] },
   examples: [
     { words: 'mirrorctl cluster grow m0', does: 'grow m0 after its disks were enlarged' },
@@ -179,7 +179,7 @@ export const clusterAdd: Command = {
     },
   ],
   flags: {},
-  changes: 'changeMachines',
+  changes: true,
   examples: [
     { words: 'mirrorctl cluster add host4', does: 'write host4.join for a further machine' },
   ],
@@ -197,7 +197,7 @@ export const clusterRemove: Command = {
     { name: 'HOST', help: 'the machine, dead or alive', min: 1, max: 1, completes: 'nothing' },
   ],
   flags: {},
-  changes: 'changeMachines',
+  changes: true,
   losesData: true,
   examples: [{ words: 'mirrorctl cluster remove host2', does: 'take host2 out of the cluster' }],
   notes: [
@@ -222,7 +222,7 @@ export const clusterReplace: Command = {
     },
   ],
   flags: {},
-  changes: 'changeMachines',
+  changes: true,
   losesData: true,
   examples: [
     { words: 'mirrorctl cluster replace host2', does: 'write host2.join for a new host2' },
@@ -244,7 +244,7 @@ export const clusterRenew: Command = {
       help: 'write HOST.join for each machine, with a new authority, certificate and key of the legs',
     },
   },
-  changes: 'noMirror',
+  changes: true,
   examples: [
     { words: 'mirrorctl cluster renew', does: 'renew the certificate of this machine' },
     { words: 'mirrorctl cluster renew --all-keys', does: 'lock out a machine that was lost' },

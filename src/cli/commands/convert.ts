@@ -35,7 +35,7 @@ export const command: Command = {
     },
     plain: PLAIN_FLAG,
   },
-  changes: 'convert',
+  changes: true,
   losesData: true,
   dashboard: {
     offers: ({ active }) => [!active && { rank: 'last' }],

@@ -127,7 +127,7 @@ export const command: Command = {
       help: 'take legs, sizes and log from a line of `dmsetup table`',
     },
   },
-  changes: 'noMirror',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Create a mirror',

@@ -25,7 +25,7 @@ import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 export const command: Command = {
   args: [MIRROR],
   flags: {},
-  changes: 'deactivate',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Deactivate the mirror',

@@ -12,7 +12,7 @@ import { deactivate, printDeactivated } from './deactivate.ts';
 export const command: Command = {
   args: [MIRROR],
   flags: {},
-  changes: 'detach',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Unmount and detach',

@@ -65,7 +65,7 @@ export const command: Command = {
     },
   },
   usage: 'NAME LEG… | NAME etcd://HOST,… | NAME --lvm PV…',
-  changes: 'noMirror',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Import a mirror',

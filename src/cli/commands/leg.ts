@@ -45,7 +45,7 @@ const NEW_LEG: Argument = {
 export const legFail: Command = {
   args: [MIRROR, LEG],
   flags: {},
-  changes: 'changeLegs',
+  changes: true,
   losesData: true,
   dashboard: {
     offers: ({ legs }) =>
@@ -70,7 +70,7 @@ export const legFail: Command = {
 export const legClear: Command = {
   args: [MIRROR, { ...LEG, help: 'name, path, URI or index of the leg, or its new path or URI' }],
   flags: { plain: PLAIN_FLAG },
-  changes: 'changeLegs',
+  changes: true,
   losesData: true,
   dashboard: {
     offers: ({ legs }) =>
@@ -108,7 +108,7 @@ export const legAdd: Command = {
     spare: { help: 'copy nothing now, but let it replace a leg that is out' },
     plain: PLAIN_FLAG,
   },
-  changes: 'changeLegs',
+  changes: true,
   losesData: true,
   dashboard: {
     usual: ['NEW'],
@@ -146,7 +146,7 @@ export const legAdd: Command = {
 export const legRemove: Command = {
   args: [MIRROR, { ...LEG, help: 'name, path, URI or index of the leg; path or URI of a spare' }],
   flags: {},
-  changes: 'changeLegs',
+  changes: true,
   losesData: true,
   dashboard: {
     offers: ({ legs, spares }) => [
@@ -179,7 +179,7 @@ export const legRemove: Command = {
 export const legReplace: Command = {
   args: [MIRROR, LEG, NEW_LEG],
   flags: { plain: PLAIN_FLAG },
-  changes: 'changeLegs',
+  changes: true,
   losesData: true,
   dashboard: {
     usual: ['NEW'],
@@ -228,7 +228,7 @@ export const legSet: Command = {
     prefer: { help: 'read from this leg in regions that are in sync' },
     'no-prefer': { help: 'distribute reads over all legs again' },
   },
-  changes: 'changeLegs',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Set the role of a leg',

@@ -34,7 +34,7 @@ export const command: Command = {
     },
     receipt: fileFlag('receipt of log verify --legs, which proves that the legs are equal'),
   },
-  changes: 'changeLog',
+  changes: true,
   losesData: true,
   dashboard: { usual: ['--set-dirty'], needs: ['--set-dirty'], ifStopped: logIfStopped },
   examples: [

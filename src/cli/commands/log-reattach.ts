@@ -10,7 +10,7 @@ import { changeMirror } from '../prompts/confirm-change.ts';
 export const command: Command = {
   args: [MIRROR],
   flags: {},
-  changes: 'changeLog',
+  changes: true,
   dashboard: {
     offers: ({ active, log }) => [active && log.state !== 'alive' && { rank: 'needed' }],
   },

@@ -30,7 +30,7 @@ export const command: Command = {
     },
     ...PROGRESS_FLAG,
   },
-  changes: 'noMirror',
+  changes: true,
   dashboard: { ifStopped: logIfStopped },
   examples: [
     {

@@ -34,7 +34,7 @@ export const command: Command = {
     },
     ...PROGRESS_FLAG,
   },
-  changes: 'changeLog',
+  changes: true,
   losesData: true,
   dashboard: { ifStopped: logIfStopped },
   examples: [

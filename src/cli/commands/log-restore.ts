@@ -46,7 +46,7 @@ export const command: Command = {
       help: 'restore the log of the mirror from this record of its history',
     },
   },
-  changes: 'changeLog',
+  changes: true,
   losesData: true,
   dashboard: { ifStopped: logIfStopped, usual: ['LOG'] },
   examples: [

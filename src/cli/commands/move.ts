@@ -22,7 +22,7 @@ export const command: Command = {
     },
   ],
   flags: {},
-  changes: 'move',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Move to a standby',

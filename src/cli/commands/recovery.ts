@@ -37,7 +37,7 @@ const LOSS_MS_MAX = 60_000;
 export const recoveryPause: Command = {
   args: [MIRROR],
   flags: {},
-  changes: 'steerRecovery',
+  changes: true,
   dashboard: {
     offers: ({ recovery }) => [recovery.active && !recovery.paused && { rank: 'needed' }],
   },
@@ -49,7 +49,7 @@ export const recoveryPause: Command = {
 export const recoveryResume: Command = {
   args: [MIRROR],
   flags: {},
-  changes: 'steerRecovery',
+  changes: true,
   dashboard: { offers: ({ recovery }) => [recovery.paused && { rank: 'needed' }] },
   examples: [{ words: 'mirrorctl recovery resume m0', does: 'resume the recovery of m0' }],
   notes: ['Regions whose copy failed are retried immediately.'],
@@ -69,7 +69,7 @@ export const recoveryThrottle: Command = {
   ],
   usage: 'NAME [PERCENT|RATE]',
   flags: {},
-  changes: 'steerRecovery',
+  changes: true,
   dashboard: {
     label: 'Throttle recovery',
     usual: ['LIMIT'],
@@ -98,7 +98,7 @@ export const recoverySkip: Command = {
   flags: {
     from: { metavar: 'LEG', help: 'take the bytes from this leg, although it has missed writes' },
   },
-  changes: 'steerRecovery',
+  changes: true,
   losesData: true,
   dashboard: { offers: ({ unreadableRanges }) => [Boolean(unreadableRanges?.length) && {}] },
   examples: [

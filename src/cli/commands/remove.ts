@@ -17,7 +17,7 @@ import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 export const command: Command = {
   args: [MIRROR],
   flags: { 'keep-log': { help: 'do not delete the log' } },
-  changes: 'removeMirror',
+  changes: true,
   losesData: true,
   dashboard: {
     offers: ({ name, active }) => [!active && { label: `Remove ${name}, keep its legs` }],

@@ -108,7 +108,7 @@ export const command: Command = {
       help: 'extend image files that are too small',
     },
   },
-  changes: 'changeLegs',
+  changes: true,
   losesData: true,
   dashboard: { label: 'Grow or shrink', usual: ['--grow-legs'], offers: () => [{ rank: 'often' }] },
   examples: [

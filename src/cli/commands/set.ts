@@ -46,7 +46,7 @@ export const command: Command = {
       help: 'discard the settings and hooks of this machine, also damaged ones; checksums, the policies of `create` and the settings in etcd stay',
     },
   },
-  changes: 'changeSettings',
+  changes: true,
   losesData: true,
   dashboard: {
     label: 'Change settings',

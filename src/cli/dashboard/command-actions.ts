@@ -81,7 +81,7 @@ function actionOf(
     command: name,
     keywords,
     fields,
-    changes: changes !== false,
+    changes,
     ifStopped,
     next: later,
   };

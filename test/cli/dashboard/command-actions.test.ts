@@ -13,7 +13,7 @@ test('a new command is offered without code in the dashboard', async () => {
   const command: Command = {
     args: [MIRROR, { ...MIRROR, name: 'CLOTH', completes: 'file' }],
     flags: { wax: { help: 'use wax' } },
-    ...{ changes: 'noMirror', examples: [], notes: [], run: async () => 0 },
+    ...{ changes: true, examples: [], notes: [], run: async () => 0 },
   };
   const entry = {
     name: 'polish',
