@@ -57,6 +57,11 @@ export const GENERATION_EVERY_MS = 60_000;
  */
 export const LEG_WATCH_EVERY_MS = 1_000;
 /**
+ * The same while the mirror or server is idle (io/idleness.ts). `paths`: what only a look at the path
+ * shows, such as a link that leads elsewhere. `server`: see `SERVER_WATCH_EVERY_MS`.
+ */
+export const IDLE_LEG_WATCH_EVERY_MS = { loops: 2_000, paths: 30_000, server: 60_000 } as const;
+/**
  * The same for asking the server of a leg, which costs a connection. It reports a write sooner, by
  * closing those of the data.
  */

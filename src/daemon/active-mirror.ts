@@ -18,10 +18,12 @@ import { attempt, expected, MirrorError } from '../core/errors.ts';
 import { InvariantBroken } from '../core/invariant.ts';
 import { plannedStartOf } from '../engine/activation/engine-options.ts';
 import { deviceNumber, statOf } from '../io/identity/device-identity.ts';
+import { Idleness } from '../io/idleness.ts';
 import { within } from '../io/timers.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
 import type { BackupLine } from '../schema/backup-line.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
+import { countRequests } from '../schema/status/engine-counters.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { thawed, watchForFreeze, whenThawed } from '../state-dir/frozen-directory.ts';
 import { HealthFile } from '../state-dir/health-file.ts';
@@ -79,6 +81,15 @@ export async function activateMirror(
   return mirror;
 }
 
+/** A monitor or a dashboard asks these all the time. */
+const ONLY_LOOKING: readonly ControlRequest['ask'][] = [
+  'status',
+  'map',
+  'counters',
+  'events',
+  'check',
+];
+
 export class ActiveMirror {
   readonly #serving = Promise.withResolvers<void>();
   readonly #stopped = Promise.withResolvers<DeactivationReport>();
@@ -103,6 +114,7 @@ export class ActiveMirror {
   /** Those who wait for the event that tells whether the log could be reattached. */
   readonly #logResults = new Set<(isReattached: boolean) => void>();
   readonly #damageEvents = new DamageEvents();
+  readonly #idleness = new Idleness(() => countRequests(this.#activeStore.table.view));
   #stopReport: StopReport | null = null;
   /** What `stop` found out before it stopped the worker; null: not called yet. */
   #badLegs: Promise<readonly string[]> | null = null;
@@ -122,6 +134,7 @@ export class ActiveMirror {
     );
     const file = new HealthFile(request.paths, definition.name, isReadOnly);
     this.monitor = new HealthMonitor(activeStore, new Alerts(file, hooks, report), {
+      idleness: this.#idleness,
       status: () => this.status(),
       answer: (asked) => this.answer(asked),
       report,
@@ -178,12 +191,14 @@ export class ActiveMirror {
   }
 
   answer(request: ControlRequest): Promise<ControlAnswer> {
+    if (!ONLY_LOOKING.includes(request.ask)) this.#idleness.noteWork();
     return this.#requests.answer(request);
   }
 
   /** Deactivates the mirror. Further calls wait for the same deactivation. */
   stop(isSignal = false): Promise<DeactivationReport> {
     this.spares.close();
+    this.#idleness.noteWork();
     this.#failOn(this.#activeStore.stopWaiting());
     this.#badLegs ??= this.#prepareStop(isSignal).finally(() =>
       this.#worker.post({ kind: 'stop' }),
@@ -213,6 +228,7 @@ export class ActiveMirror {
   #createHost(): StoreHost {
     return {
       serving: this.serving,
+      idleness: this.#idleness,
       snapshot: () => this.#worker.run({ command: 'snapshot' }),
       acceptFailure: (leg, staysHeld = false) =>
         this.#worker.run({ command: 'acceptFailure', leg, staysHeld }),
@@ -336,13 +352,14 @@ export class ActiveMirror {
     const { error } = this.#reload.check;
     if (error !== null) this.#report(notice('record-unreadable', 'warning', error.message));
     this.#serving.resolve();
-    const unwatch = watchForFreeze(this.#activeStore.request.paths.stateDir);
+    const idleness = this.#idleness;
+    const unwatch = watchForFreeze(this.#activeStore.request.paths.stateDir, idleness);
     this.stopped.then(unwatch, unwatch);
-    this.#failOn(this.legWatch.run());
+    this.#failOn(this.legWatch.run(idleness));
     const goesOn = (): boolean => !this.isStopping;
-    this.#failOn(keepFiles(this.#activeStore, goesOn, (what) => this.#report(what)));
+    this.#failOn(keepFiles(this.#activeStore, idleness, goesOn, (what) => this.#report(what)));
     this.#failOn(this.monitor.run());
-    this.#failOn(this.spares.run());
+    this.#failOn(this.spares.run(idleness));
     await this.#reload.resumeCheck();
   }
 

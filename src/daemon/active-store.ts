@@ -14,6 +14,7 @@ import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import type { MirrorEvent, PersistentState } from '../engine/effect.ts';
 import type { LegJudgement } from '../engine/identity/judge-leg.ts';
 import type { Service } from '../engine/identity/may-serve.ts';
+import type { Idleness } from '../io/idleness.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import type { LegFacts } from '../legs/leg.ts';
 import type { Admitted } from '../legs/remote/leg-connections.ts';
@@ -139,6 +140,7 @@ export interface Succession {
 export interface StoreHost {
   /** Resolves when clients are served. */
   readonly serving: Promise<void>;
+  readonly idleness: Idleness;
   snapshot(): Promise<EngineSnapshot>;
   /**
    * The administrator knows that the leg failed: writes are no longer blocked because of it, and

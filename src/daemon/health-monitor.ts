@@ -10,7 +10,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { command, step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
-import { sleep } from '../io/timers.ts';
+import { IDLE_BEAT_MS, type Idleness } from '../io/idleness.ts';
 import { AlertRule, REMIND_EVERY_MS } from '../schema/alert-rule.ts';
 import type { CheckReport } from '../schema/check-report.ts';
 import { isWithinHours } from '../schema/check-schedule.ts';
@@ -60,11 +60,14 @@ import {
 
 const TICK_MS = 250;
 /** While no event occurs, the status is read this seldom, because that reads a log in etcd. */
-const TICKS_PER_POLL = 20;
+const POLL_EVERY_MS = 5_000;
+/** Only a poll shows what becomes of etcd and of other machines. */
+const IDLE_POLL_EVERY_MS = { etcd: 2 * IDLE_BEAT_MS, other: 10 * IDLE_BEAT_MS } as const;
 /** Undelivered alerts are tried again at most each five minutes. */
-const TICKS_PER_DELIVERY = 1200;
+const DELIVER_EVERY_MS = 300_000;
 
 interface MonitorHost {
+  readonly idleness: Idleness;
   status(): Promise<MirrorStatus>;
   answer(request: ControlRequest): Promise<ControlAnswer>;
   report(notice: Notice): void;
@@ -92,6 +95,7 @@ export class HealthMonitor {
   #legPaths: HealthRecord['legPaths'];
   #phase: 'starting' | 'serving' | 'stopping' | 'ended' = 'starting';
   #hasNews = true;
+  #deliveredAt: number | null = null;
   /** The store had a problem at the last poll. */
   #hadStoreProblem = false;
 
@@ -111,7 +115,7 @@ export class HealthMonitor {
     activeStore.request.settings.onChange(({ hooks }) => {
       alerts.hooks.current = hooks;
       alerts.file.update({ alertCommands: alerts.hooks.alertCommands });
-      this.#hasNews = true;
+      this.#noteNews();
       if (this.#phase === 'serving') void alerts.deliver();
     });
   }
@@ -119,16 +123,34 @@ export class HealthMonitor {
   /** Called when the mirror serves clients. Resolves when the mirror stops. */
   async run(): Promise<void> {
     this.#begin();
-    for (let tick = 0; ; tick += 1) {
-      await sleep(TICK_MS, { ref: false });
+    const { idleness } = this.#host;
+    const hasEtcd = this.#activeStore.table.definition.log.type === 'etcd';
+    const pace = { busyMs: TICK_MS, idleMs: IDLE_POLL_EVERY_MS[hasEtcd ? 'etcd' : 'other'] };
+    const beganAt = performance.now();
+    let polledAt = beganAt;
+    for (;;) {
+      await idleness.pause(pace);
       if (this.#phase !== 'serving') return;
-      if (tick % TICKS_PER_DELIVERY === 0)
-        void (tick === 0 ? this.alerts.deliver() : this.alerts.retry());
-      if (this.#hasNews || this.#rule.isSettling || tick % TICKS_PER_POLL === 0) {
-        // At first, the checks of other machines are not known yet.
-        await this.#poll(tick >= TICKS_PER_POLL || this.#activeStore.markedByOthers === null);
-      }
+      const now = performance.now();
+      this.#deliverIfDue(now);
+      const isDue = idleness.isIdle || now - polledAt >= POLL_EVERY_MS;
+      if (!isDue && !this.#hasNews && !this.#rule.isSettling) continue;
+      if (isDue) polledAt = now;
+      // At first, the checks of other machines are not known yet.
+      await this.#poll(now - beganAt >= POLL_EVERY_MS || this.#activeStore.markedByOthers === null);
     }
+  }
+
+  #deliverIfDue(now: number): void {
+    const last = this.#deliveredAt;
+    if (last !== null && now - last < DELIVER_EVERY_MS) return;
+    this.#deliveredAt = now;
+    void (last === null ? this.alerts.deliver() : this.alerts.retry());
+  }
+
+  #noteNews(): void {
+    this.#hasNews = true;
+    this.#host.idleness.noteWork();
   }
 
   noteEvent(event: EngineEvent): void {
@@ -136,7 +158,7 @@ export class HealthMonitor {
     const { path } = event.fields;
     if (isLossOfLeg(event)) this.#losses.set(String(path), event.text);
     this.incidents.noteEvent(event);
-    this.#hasNews = true;
+    this.#noteNews();
   }
 
   noteOthersEvents(events: readonly EngineEvent[]): void {
@@ -278,6 +300,8 @@ export class HealthMonitor {
     this.alerts.trouble.restore();
     for (const what of this.cluster.takeNotices()) this.#host.report(what);
     this.#judge(status, false);
+    const isCalm = status.activity === 'idle' && status.legs.every(({ works }) => works);
+    if (!isCalm || this.#rule.isSettling) this.#host.idleness.noteWork();
     // Views are served only when `set` has applied `backups=on`.
     const { request, clients } = this.#activeStore;
     const isClockRight = this.#clock.look(status);

@@ -19,14 +19,15 @@ import { formatAdvice } from '../core/advice.ts';
 import { aboutLeg, expected, MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import {
-  LEG_WATCH_EVERY_MS,
+  IDLE_LEG_WATCH_EVERY_MS,
   MISSING_SERVER_RETRY_MS,
   SERVER_WATCH_EVERY_MS,
 } from '../core/time-limits.ts';
+import type { Idleness } from '../io/idleness.ts';
 import { type LoopUse, LoopWatch } from '../io/open/loop-watch.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
-import { every, sleep } from '../io/timers.ts';
-import { type PathTarget, PathWatch } from '../legs/identity/path-watch.ts';
+import { sleep } from '../io/timers.ts';
+import { LEG_WATCH_PACE, type PathTarget, PathWatch } from '../legs/identity/path-watch.ts';
 import { type LegFinding, NOTHING_FOUND, readRemoteLeg } from '../legs/remote/ask-server.ts';
 import type { LegDefinition } from '../schema/definition.ts';
 import {
@@ -41,6 +42,10 @@ import { examineAbsentLegs } from './absent-legs.ts';
 import type { ActiveStore } from './active-store.ts';
 import { type Notice, notice } from './events/event-text.ts';
 import type { EngineCommand } from './worker/worker-messages.ts';
+
+const SERVER_PACE = { busyMs: SERVER_WATCH_EVERY_MS, idleMs: IDLE_LEG_WATCH_EVERY_MS.server };
+/** A mirror with an absent leg is not idle. */
+const ABSENT_PACE = { ...SERVER_PACE, busyMs: MISSING_SERVER_RETRY_MS };
 
 interface WatchHost {
   /** Does not wait for the engine, which may be loading a table. */
@@ -76,21 +81,21 @@ export class LegWatch {
   }
 
   /** Resolves after `close`. */
-  async run(): Promise<void> {
+  async run(idleness: Idleness): Promise<void> {
     const askAll = (): Promise<unknown> =>
       Promise.all(this.#activeStore.table.devices.map((device) => this.#ask(device)));
     const isOpen = (): boolean => !this.#isClosed;
     await Promise.all([
-      every(LEG_WATCH_EVERY_MS, isOpen, () => this.look()),
-      every(SERVER_WATCH_EVERY_MS, isOpen, askAll),
-      this.#watchAbsent(isOpen),
+      idleness.every(LEG_WATCH_PACE, isOpen, () => this.look(idleness.isIdle)),
+      idleness.every(SERVER_PACE, isOpen, askAll),
+      this.#watchAbsent(idleness, isOpen),
     ]);
   }
 
-  async #watchAbsent(isOpen: () => boolean): Promise<void> {
+  async #watchAbsent(idleness: Idleness, isOpen: () => boolean): Promise<void> {
     // The activation has just examined them.
     await sleep(MISSING_SERVER_RETRY_MS, { ref: false });
-    await every(MISSING_SERVER_RETRY_MS, isOpen, () => this.#examineAbsent().catch(expected));
+    await idleness.every(ABSENT_PACE, isOpen, () => this.#examineAbsent().catch(expected));
   }
 
   async #examineAbsent(): Promise<void> {
@@ -108,8 +113,8 @@ export class LegWatch {
   }
 
   /** Also acts on what it finds. Does not wait long for legs that hang. */
-  look(): Promise<Findings> {
-    const found = this.#lastLook.then(() => this.#look());
+  look(isIdle = false): Promise<Findings> {
+    const found = this.#lastLook.then(() => this.#look(isIdle));
     this.#lastLook = found.catch(() => {});
     return found;
   }
@@ -129,13 +134,13 @@ export class LegWatch {
     this.#isClosed = true;
   }
 
-  async #look(): Promise<Findings> {
+  async #look(isIdle: boolean): Promise<Findings> {
     const before = this.#activeStore.table;
     const local = before.devices.filter(({ kind }, at) => {
       return kind !== 'remote' && !before.missing.has(at);
     });
     const [found] = await Promise.all([
-      this.#paths.targets(before.devices),
+      this.#paths.targets(before.devices, isIdle),
       local.length === 0 || this.#isClosed
         ? null
         : this.#loops.poll(local.map(({ identity }) => identity)),

@@ -8,7 +8,7 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { attempt } from '../core/errors.ts';
-import { every } from '../io/timers.ts';
+import { IDLE_BEAT_MS, type Idleness } from '../io/idleness.ts';
 import type { Settings } from '../schema/settings/setting-table.ts';
 import { findDefinition, writeDefinition } from '../state-dir/definition-file.ts';
 import { isFrozen } from '../state-dir/frozen-directory.ts';
@@ -24,15 +24,16 @@ import { writeSettings } from '../state-dir/settings-file.ts';
 import type { ActiveStore } from './active-store.ts';
 import { type Notice, notice } from './events/event-text.ts';
 
-const LOOK_EVERY_MS = 1_000;
+const PACE = { busyMs: 1_000, idleMs: IDLE_BEAT_MS };
 
 /** Resolves when `goesOn` is false. After a failure, the next look tries again. */
 export function keepFiles(
   activeStore: ActiveStore,
+  idleness: Idleness,
   goesOn: () => boolean,
   report: (what: Notice) => void,
 ): Promise<void> {
-  return every(LOOK_EVERY_MS, goesOn, () => {
+  return idleness.every(PACE, goesOn, () => {
     const restored = attempt(() => !isFrozen() && restoreFiles(activeStore));
     if (!restored.ok || !restored.value) return;
     const text = `files in ${activeStore.request.paths.stateDir} were deleted; those that the daemon has in memory are written again`;

@@ -175,6 +175,10 @@ export class TimedBackend implements Backend {
     return this.#elapsed - (oldest?.submittedAt ?? this.#elapsed);
   }
 
+  get hasPending(): boolean {
+    return [...this.#legs, this.#log].some(({ pending }) => pending.count > 0);
+  }
+
   #targetAt(place: LegOrLog): Target {
     return place === 'log' ? this.#log : (this.#legs[place] as Target);
   }

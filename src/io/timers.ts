@@ -95,3 +95,11 @@ export async function every(
     await sleep(pauseMs, { ref: false });
   }
 }
+
+/** A timer may end this much too early, and must not end again on the same beat. */
+const EARLY_MS_MAX = 5;
+
+/** The time until the next multiple of `beatMs`. Timers that are set with it wake their thread together. */
+export function untilBeat(beatMs: number): number {
+  return Math.ceil(beatMs + EARLY_MS_MAX - ((performance.now() + EARLY_MS_MAX) % beatMs));
+}

@@ -52,6 +52,8 @@ export interface DataPath extends RemoteIo {
   /** Memory that the backend can read into and write from. */
   readonly payloadPool: PayloadPool;
   readonly transports: TransportFactory;
+  /** See `RingLoop.isResting`. */
+  restWhile(isResting: () => boolean): void;
   /** Called when no requests are in flight. */
   close(): void;
 }
@@ -86,6 +88,7 @@ function createFsPath(reason: string): DataPath {
     transports: socketTransports(payloadPool),
     openStream: socketStream,
     wakeWithin: () => {},
+    restWhile: () => {},
     close: () => {},
   };
 }
@@ -109,6 +112,9 @@ function openRingPath(calls: RingCalls | null): DataPath | string {
     openStream: (socket) =>
       'encrypted' in socket ? socketStream(socket) : ringStream(parts, socket),
     wakeWithin: (delayMs) => loop.visitWithin(delayMs),
+    restWhile: (isResting) => {
+      loop.isResting = isResting;
+    },
     close: () => {
       loop.stop();
       ring.close();

@@ -7,32 +7,45 @@
  */
 import { rmdir } from 'node:fs';
 import path from 'node:path';
+import { IDLE_BEAT_MS, type Idleness } from '../io/idleness.ts';
 
-const PROBE_EVERY_MS = 200;
+const PACE = { busyMs: 200, idleMs: 2 * IDLE_BEAT_MS };
+const ANSWER_MS_MAX = 200;
 
 /** Null: the directory answers, or this process is no daemon. */
 let postponed: (() => void)[] | null = null;
 
 /** Until the returned function is called. */
-export function watchForFreeze(stateDir: string): () => void {
-  let probe: object | null = null;
-  const timer = setInterval(() => {
-    const earlier = probe;
-    if (earlier !== null) {
-      // After the next poll, because this thread may have been too busy to notice the answer.
-      setImmediate(() => {
-        if (probe === earlier) postponed ??= [];
-      });
-      return;
-    }
-    probe = {};
+export function watchForFreeze(stateDir: string, idleness: Idleness): () => void {
+  let isWatching = true;
+  void idleness.every(
+    PACE,
+    () => isWatching,
+    () => probe(stateDir, () => isWatching),
+  );
+  return () => {
+    isWatching = false;
+  };
+}
+
+/** Resolves when the directory has answered. */
+function probe(stateDir: string, isWatching: () => boolean): Promise<void> {
+  let hasAnswered = false;
+  const noteFrozen = (): void => {
+    if (!hasAnswered && isWatching()) postponed ??= [];
+  };
+  // After the next poll, because this thread may have been too busy to notice the answer.
+  const timer = setTimeout(() => setImmediate(noteFrozen), ANSWER_MS_MAX).unref();
+  return new Promise((resolve) => {
     rmdir(path.join(stateDir, '.probe'), () => {
+      hasAnswered = true;
+      clearTimeout(timer);
       const writes = postponed ?? [];
-      [probe, postponed] = [null, null];
+      postponed = null;
       for (const write of writes) write();
+      resolve();
     });
-  }, PROBE_EVERY_MS).unref();
-  return () => clearInterval(timer);
+  });
 }
 
 export const isFrozen = (): boolean => postponed !== null;

@@ -24,6 +24,7 @@
  *   slow-leg    reads while one leg answers in 200 ms
  *   cluster     two remote legs on a disk: a log in etcd against a disk log and quorum; two writers
  *   cluster-thin   a new leg and a check of 2 TiB of holes, with a log in etcd
+ *   idle        what a daemon, a leg server and the attacher cost without a request
  *   idle-cluster   what daemons, leg servers and etcd cost without a client
  *   etcd-marks  random writes all over 1 TiB: three members of etcd against a log on a disk
  *   first-rule  writes during recovery, with and without the first region rule
@@ -35,7 +36,7 @@
  * Run it on a machine without other load; otherwise it warns that the figures are not reliable.
  * Requires fio; servers that are not installed are skipped with a message. `--quick` runs one short
  * round. `--seconds N` sets the time of each server in a round, and `--only PATTERN` selects loads by their names.
- * With `--against COMMAND`, `disk`, `kernel`, `cluster`, `idle-cluster`, `postgres`, `matrix`, `tracking`, `recovery`, `busy-recovery`, `thin` and `screen` also run that build of mirrorctl.
+ * With `--against COMMAND`, `disk`, `kernel`, `cluster`, `idle`, `idle-cluster`, `postgres`, `matrix`, `tracking`, `recovery`, `busy-recovery`, `thin` and `screen` also run that build of mirrorctl.
  * All builds run on the Node.js of this command, or on $MIRRORCTL_NODE.
  *
  * `disk` needs 24 GiB in $TMPDIR, and `postgres` 15. They also take:
@@ -66,6 +67,7 @@ import { benchDiskLoads } from './disk-loads.ts';
 import { benchFailover } from './failover-time.ts';
 import { benchFirstRule } from './first-rule-cost.ts';
 import { benchIdleCluster } from './idle-cluster.ts';
+import { benchIdleMirror } from './idle-mirror.ts';
 import { benchKernelMirrors, listMirrors, SCENES } from './kernel/kernel-mirrors.ts';
 import { benchMatrix, MATRICES } from './nbd-matrix.ts';
 import { watchOtherLoad } from './other-load.ts';
@@ -187,6 +189,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
   'slow-leg': () => benchSlowLeg(rounds, IN_MEMORY),
   cluster: () => benchCluster({ ...onDisk, against }),
   'cluster-thin': () => benchThinCluster(rounds, IN_MEMORY, tmpdir()),
+  idle: () => benchIdleMirror(Number(values.seconds ?? (quick ? 3 : 60)), tmpdir(), against),
   'idle-cluster': () =>
     benchIdleCluster(Number(values.seconds ?? (quick ? 3 : 60)), tmpdir(), against),
   'etcd-marks': () => benchEtcdMarks(rounds, IN_MEMORY, tmpdir()),
@@ -216,6 +219,7 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   backups: ['fio', 'qemu-img', 'qemu-storage-daemon'],
   cluster: ['fio', 'etcd', 'qemu-nbd', 'qemu-storage-daemon'],
   'cluster-thin': ['etcd'],
+  idle: [],
   'idle-cluster': ['etcd'],
   'etcd-marks': ['fio', 'etcd'],
   'first-rule': ['fio', 'etcd'],

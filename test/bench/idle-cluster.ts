@@ -3,20 +3,13 @@
  * active daemon and a standby, all on this machine and without TLS.
  */
 import type { ChildProcess } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { measureProcess, USAGE_COLUMNS } from './process-usage.ts';
 import { MIRRORCTL, makeLeg, runBuild, table } from './scratch.ts';
 import { type Servers, withServers } from './served-mirror.ts';
 
 const LEG_MIB = 64;
-const SECONDS_PER_DAY = 86_400;
-
-interface Usage {
-  readonly processorSeconds: number;
-  readonly wakeUps: number;
-  readonly writtenBytes: number;
-}
 
 /** The clusters wait for `seconds`, and are then measured for as long. Those of two builds run side by side. */
 export async function benchIdleCluster(
@@ -41,7 +34,7 @@ export async function benchIdleCluster(
       withServers(parent, (servers) => measure(servers, program, suffix), program),
     ),
   );
-  const head = ['process', '% of a core', 'wake-ups a second', 'GB written a day'];
+  const head = ['process', ...USAGE_COLUMNS];
   return `### A cluster without a client, over ${seconds} s\n\n${table(head, rows.flat())}`;
 }
 
@@ -67,31 +60,5 @@ async function startCluster(
     'leg server': legServer,
     'leader of etcd': leader.process,
     'other member of etcd': follower.process,
-  };
-}
-
-async function measureProcess(pid: number, seconds: number): Promise<string[]> {
-  const before = usageOf(pid);
-  await setTimeout(seconds * 1000);
-  const after = usageOf(pid);
-  const rate = (key: keyof Usage): number => (after[key] - before[key]) / seconds;
-  return [
-    (100 * rate('processorSeconds')).toFixed(2),
-    rate('wakeUps').toFixed(0),
-    ((rate('writtenBytes') * SECONDS_PER_DAY) / 1e9).toFixed(2),
-  ];
-}
-
-/** Of all threads. Source: Documentation/scheduler/sched-stats.rst of Linux, proc_pid_io(5). */
-function usageOf(pid: number): Usage {
-  const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, 'utf8');
-  const threads = readdirSync(`/proc/${pid}/task`).map((thread) =>
-    read(`task/${thread}/schedstat`).split(' ').map(Number),
-  );
-  const sum = (field: number): number => threads.reduce((all, fields) => all + fields[field], 0);
-  return {
-    processorSeconds: sum(0) / 1e9,
-    wakeUps: sum(2),
-    writtenBytes: Number(/^write_bytes: (\d+)/m.exec(read('io'))?.[1]),
   };
 }

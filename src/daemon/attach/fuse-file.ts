@@ -38,7 +38,7 @@ import {
 import { SIMPLE_REPLY_BYTES } from '../../nbd/protocol/reply.ts';
 import type { NbdAddress } from '../../schema/nbd-uri.ts';
 import { fuseDirectory, fuseMountPoint, NBDFUSE_FILE, removeFuseFile } from './fuse-paths.ts';
-import { RECONNECT_EVERY_MS, RECONNECT_SECONDS_MAX } from './kernel-device.ts';
+import { RECONNECT_EVERY_MS, RECONNECT_SECONDS_MAX, WATCH_EVERY_MS } from './kernel-device.ts';
 
 const CHECK_EVERY_MS = 20;
 const NBDFUSE_FD = 3;
@@ -127,11 +127,15 @@ class KeptRequests {
       if (opened !== null && !(opened instanceof MirrorError)) this.#connect(opened);
       if (this.#connection !== null) connectedAtMs = performance.now();
       else if (performance.now() - connectedAtMs > RECONNECT_SECONDS_MAX * 1000) break;
-      await sleep(RECONNECT_EVERY_MS, { signal });
+      await sleep(this.#pauseMs, { signal });
     }
     this.#isFailing = true;
     this.#connection?.close();
     for (const request of this.#unanswered) request.ended(NBD_ERROR.EIO);
+  }
+
+  get #pauseMs(): number {
+    return this.#connection === null ? RECONNECT_EVERY_MS : WATCH_EVERY_MS;
   }
 
   #connect({ socket }: OpenExport): void {

@@ -6,7 +6,8 @@ import { SPARE_PAUSE_MS_MAX, SPARE_SILENCE_MS_MAX } from '../../core/time-limits
 import type { Absence } from '../../engine/changes/spare-replacement.ts';
 import { deviceNumber, pathOfDescriptor, sizeInSysfs } from '../../io/identity/device-identity.ts';
 import { legIdentity, legStamp } from '../../io/identity/leg-identity.ts';
-import { every, within } from '../../io/timers.ts';
+import { IDLE_BEAT_MS, type Idleness } from '../../io/idleness.ts';
+import { within } from '../../io/timers.ts';
 import { checkRoom, examineSpare } from '../../legs/examine-spares.ts';
 import {
   isSameLeg,
@@ -25,9 +26,10 @@ import { notice } from '../events/event-text.ts';
 import type { Renames } from '../renamed-legs.ts';
 import { type SpareHost, SpareWatch } from './spare-watch.ts';
 
-const STEP_EVERY_MS = 1_000;
+/** While the mirror is idle, all its legs work, and a step only examines the spares. */
+const PACE = { busyMs: 1_000, idleMs: 30 * IDLE_BEAT_MS };
 /** The time counts without a spare, too, so that one that is added later need not wait. */
-const IDLE_STEP_EVERY_MS = SPARE_PAUSE_MS_MAX / 3;
+const STEP_WITHOUT_SPARES_MS = SPARE_PAUSE_MS_MAX / 3;
 
 export class ActiveSpares {
   readonly #activeStore: ActiveStore;
@@ -74,7 +76,7 @@ export class ActiveSpares {
   }
 
   /** Resolves after `close`. */
-  async run(): Promise<void> {
+  async run(idleness: Idleness): Promise<void> {
     if (this.#problem !== null) {
       this.#report(notice('record-unreadable', 'warning', this.#problem));
       this.#save([]);
@@ -83,12 +85,13 @@ export class ActiveSpares {
     const step = async (): Promise<void> => {
       const now = performance.now();
       const hasSpares = this.#activeStore.table.definition.spares !== undefined;
-      if (hasSpares || steppedAt === null || now - steppedAt >= IDLE_STEP_EVERY_MS) {
+      if (hasSpares || steppedAt === null || now - steppedAt >= STEP_WITHOUT_SPARES_MS) {
         await this.#watch.step(now - (steppedAt ?? now)).catch(expected);
-        steppedAt = now;
+        // A leg that fails during an idle pause has not been out since its beginning.
+        steppedAt = idleness.isIdle ? null : now;
       }
     };
-    await every(STEP_EVERY_MS, () => !this.#isClosed, step);
+    await idleness.every(PACE, () => !this.#isClosed, step);
   }
 
   /** No spare takes over afterwards. */

@@ -19,6 +19,8 @@ import type { EngineContext, EnginePolicy } from '../../engine/engine-start.ts';
 import { Lifecycle, type LifecycleAction } from '../../engine/lifecycle.ts';
 import { FaultPlan } from '../../io/injected-faults.ts';
 import { formatErrno } from '../../io/syscalls/io-error.ts';
+import { untilBeat } from '../../io/timers.ts';
+import { RESTING_BEAT_MS } from '../../io/uring/ring-loop.ts';
 import { type DataPath, openDataPath } from '../../legs/data-path.ts';
 import { gateClients } from '../../nbd/server/client-gate.ts';
 import { type BlockRequest, REQUEST_DEFAULTS } from '../../nbd/server/nbd-export.ts';
@@ -51,6 +53,11 @@ import type {
 const TICK_EAGER_MS = 2;
 const TICK_THROTTLED_MS = 10;
 const TICK_MS = 100;
+/**
+ * After this time without work the worker *rests*: it ticks only each `RESTING_BEAT_MS`. A silent
+ * server is then asked less often, too, because a tick counts only `SERVER_TICK_MS_MAX` as silence.
+ */
+const REST_AFTER_MS = 10_000;
 const REPLACED_EVERY_MS = 2_000;
 
 class EngineWorker {
@@ -75,6 +82,8 @@ class EngineWorker {
   #wasRecoveryPaused = false;
   /** Commands that wait until the mirror serves again. */
   #postponed: ToWorker[] = [];
+  /** The last tick that has found work, and the `newsCount` of the runner then. */
+  #lastWork = { at: 0, newsCount: 0 };
   #replacedAt = Number.NEGATIVE_INFINITY;
   /** The requests that an abandoned engine has not answered; the next engine takes them over. */
   #unanswered: Unanswered<BlockRequest>[] = [];
@@ -113,6 +122,7 @@ class EngineWorker {
       (now) => this.#tick(now),
       (delayMs) => path.wakeWithin(delayMs),
     );
+    path.restWhile(() => this.#export.wake !== null);
     port.on('message', (message: ToWorker) => this.#handleMessage(message));
   }
 
@@ -198,15 +208,36 @@ class EngineWorker {
 
   #tick(now: number): void {
     const { keeper, runner, engine } = this.#table;
+    this.#export.wake = null;
     keeper.tick();
     this.#legs.tick(now, keeper.isUnreachable);
     this.#table.tick(this.#legs.timed.elapsed);
     this.#views.tick(now, this.#lifecycle.phase === 'serving');
     runner.tick(now);
     if (this.#lifecycle.phase === 'serving') this.#checkReplaced(now);
-    this.#clock.schedule(this.#tickDelay());
+    const mayRest = this.#mayRest(now);
+    if (mayRest) this.#export.wake = this.#wake;
+    this.#clock.schedule(mayRest ? untilBeat(RESTING_BEAT_MS) : this.#tickDelay());
     this.#carryOut(this.#lifecycle.tick(engine, now, keeper.endReason !== null));
   }
+
+  #mayRest(now: number): boolean {
+    const { runner, engine, definition } = this.#table;
+    const { newsCount } = runner;
+    const hasTask = engine.recovery.regionsLeft > 0 || engine.check.phase !== 'none';
+    const hasWork = hasTask || newsCount !== this.#lastWork.newsCount || !this.#legs.isCalm;
+    const isUrgent = this.#lifecycle.phase !== 'serving' || this.#tickDelay() !== TICK_MS;
+    if (hasWork || isUrgent || this.#export.waitedMs > 0) this.#lastWork = { at: now, newsCount };
+    // With a log in etcd, the ticks also let other machines have the regions that they ask for.
+    return definition.log.type !== 'etcd' && now - this.#lastWork.at >= REST_AFTER_MS;
+  }
+
+  /** The engine and the time limits take their time from the last tick, so they get one first. */
+  readonly #wake = (): void => {
+    const { now } = this.#clock;
+    this.#lastWork = { ...this.#lastWork, at: now };
+    this.#tick(now);
+  };
 
   #tickDelay(): number {
     if (['starting', 'loading', 'draining', 'flushing'].includes(this.#lifecycle.phase))
@@ -229,6 +260,7 @@ class EngineWorker {
   }
 
   #handleMessage(message: ToWorker): void {
+    if (message.kind !== 'command' || message.command.command !== 'snapshot') this.#export.wake?.();
     const { engine, runner } = this.#table;
     switch (message.kind) {
       case 'command':

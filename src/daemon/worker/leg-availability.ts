@@ -107,6 +107,16 @@ export class LegAvailability {
     }
   }
 
+  /** True if no time limit runs: nothing is in flight, and each leg answers. */
+  get isCalm(): boolean {
+    if (this.timed.hasPending) return false;
+    return this.#legs.every((leg) => {
+      const isPresent = (this.disks.at(leg)?.state ?? 'present') === 'present';
+      const isUsed = this.timed.refusal(leg) === null && !this.isDelayed(leg);
+      return isUsed && isPresent && this.remoteLegs.isPrompt(leg);
+    });
+  }
+
   #placeOf(leg: LegIndex): string {
     return formatPlace(this.#host.table().definition.legs[leg] as LegDefinition);
   }

@@ -16,6 +16,8 @@ import type { BlockRequest, Extent, ExtentsDone, NbdExport } from '../../nbd/ser
 type MirrorExport = Required<Omit<NbdExport, 'isLeg'>> & { readonly oldestArrival: number };
 
 export class SuspendableExport implements NbdExport {
+  /** If set, it is called before the next request. */
+  wake: (() => void) | null = null;
   #target: MirrorExport;
   /** Null unless suspended. */
   #queue: BlockRequest[] | null = null;
@@ -72,6 +74,7 @@ export class SuspendableExport implements NbdExport {
   }
 
   submit(request: BlockRequest): void {
+    this.wake?.();
     if (this.#queue?.length === 0) this.#queuedAt = performance.now();
     if (this.#queue !== null) this.#queue.push(request);
     else if (this.#covers(request)) this.#target.submit(request);
@@ -79,11 +82,13 @@ export class SuspendableExport implements NbdExport {
   }
 
   batch(submitAll: () => void): void {
+    this.wake?.();
     this.#target.batch(submitAll);
   }
 
   /** The legs of a suspended table may be closed before they have answered. */
   allocation(offset: number, length: number, extentsMax: number, done: ExtentsDone): void {
+    this.wake?.();
     if (this.isSuspended || !this.#covers({ offset, length })) done([{ length, flags: 0 }]);
     else this.#target.allocation(offset, length, extentsMax, done);
   }

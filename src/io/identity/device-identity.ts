@@ -52,7 +52,12 @@ export function identityOf(stat: fs.BigIntStats): DeviceIdentity | null {
   }
   if (!stat.isBlockDevice()) return null;
   const number = deviceNumber(stat.rdev);
-  return { kind: 'block', id: `block ${number}`, ...storageOfBlockDevice(number) };
+  return { kind: 'block', id: idOf(stat), ...storageOfBlockDevice(number) };
+}
+
+/** The `id` of `identityOf`, which may have to wait for the file below a loop device. */
+export function idOf(stat: fs.BigIntStats): string {
+  return stat.isBlockDevice() ? `block ${deviceNumber(stat.rdev)}` : fileId(stat);
 }
 
 /** Null: there is no file or block device at the path. */

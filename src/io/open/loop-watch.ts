@@ -71,13 +71,17 @@ interface Attachment {
 export class LoopWatch {
   #sequences = readSequences();
   #counters = readCounters();
+  /** The counters by which the last update has judged the attachments. */
+  #counted = this.#counters;
   #attachments: Attachment[] = [];
   #own: readonly DeviceIdentity[] = [];
+  /** Linux's count of uevents before the last update. Each attachment and detachment is one. */
+  #uevents: string | null = null;
 
   /** Reads the state of all loop devices; calls must not overlap. `own`: the devices in use. */
   async poll(own: readonly DeviceIdentity[], limitMs: number = ANSWER_MS_MAX): Promise<void> {
     this.#own = own;
-    const added = this.#update();
+    const added = this.#hasNews() ? this.#update() : [];
     // Other loop devices are not opened, because that would delay their detachment.
     const unasked = this.#attachments.filter(
       ({ answer, backing }) => answer === null && backing !== null && sharesStorage(backing, own),
@@ -86,12 +90,26 @@ export class LoopWatch {
     await within(limitMs, () => Promise.all(asked.map((one) => identify(one, own))));
   }
 
+  /** An update reads several files for each disk of the machine, and this usually only one. */
+  #hasNews(): boolean {
+    const before = this.#uevents;
+    this.#uevents = readSysfs('/sys/kernel/uevent_seqnum');
+    if (before === null || before !== this.#uevents) return true;
+    return this.#attachments.some(({ name, isAttached, backing }) => {
+      if (!isAttached) return true;
+      if (backing === null || !sharesStorage(backing, this.#own)) return false;
+      const writes = writesIn(readSysfs(`/sys/block/${name}/stat`) ?? '');
+      return writes !== this.#counted.get(name)?.writes;
+    });
+  }
+
   /** Reads the attachments and their counters from the kernel. Returns the new attachments. */
   #update(): Attachment[] {
     const [countersBefore, sequencesBefore] = [this.#counters, [...this.#sequences.values()]];
     const known = this.#attachments.filter((one) => one.isAttached);
     // The counters are read twice, so that no attachment begins or ends unseen within what is counted.
     const counters = readCounters();
+    this.#counted = counters;
     this.#sequences = readSequences();
     const attached = [...counters].flatMap(([name, { number }]) => {
       const found = readAttachment(name, number, countersBefore.get(name)?.writes ?? 0);

@@ -25,6 +25,7 @@ import {
   mkdirSync,
   mkdtempSync,
   openSync,
+  readlinkSync,
   rmdirSync,
   rmSync,
   type Stats,
@@ -34,15 +35,18 @@ import {
 import { lstat } from 'node:fs/promises';
 import { connect, createServer, type ListenOptions, type Server } from 'node:net';
 import path from 'node:path';
-import { MirrorError } from '../../core/errors.ts';
+import { MirrorError, tryOrNull } from '../../core/errors.ts';
+import { pathOfDescriptor } from '../identity/device-identity.ts';
+import { IDLE_BEAT_MS } from '../idleness.ts';
 import { codeOf } from '../syscalls/io-error.ts';
-import { every } from '../timers.ts';
+import { sleep, untilBeat } from '../timers.ts';
 import { O_PATH, setSocketAccess } from './socket-access.ts';
 
 /** `sun_path` has 108 bytes, including the terminating zero. */
 const PATH_BYTES_MAX = 107;
 
-const WATCH_EVERY_MS = 1_000;
+/** A socket can also be hidden, by a mount over its directory. Only a look at its path shows that. */
+const LOOK_EVERY_MS = 60_000;
 
 /**
  * Resolves when clients can connect to `socketPath`. Throws LISTEN_FAILED, with the fact `inUse` if
@@ -68,6 +72,17 @@ interface HeldFiles {
   readonly directory: number;
 }
 
+/**
+ * Changes when the socket is deleted or moved, or its directory is. The kernel answers from memory,
+ * on the local file systems on which a socket works. Null: unknown.
+ */
+function signOf({ socket, directory }: HeldFiles): string | null {
+  return tryOrNull(() => {
+    const { nlink, ctimeMs } = fstatSync(socket);
+    return `${nlink} ${ctimeMs} ${readlinkSync(pathOfDescriptor(directory))}`;
+  });
+}
+
 /** Makes the socket again, with its group and mode, whenever it was deleted. Connections stay. */
 export class SocketFile {
   readonly #server: Server;
@@ -81,9 +96,22 @@ export class SocketFile {
     this.#path = file;
     this.#listen = listen;
     this.#held = held;
-    // After a failure, the next look tries again.
-    const look = (): Promise<void> => this.#restore().catch(() => {});
-    void every(WATCH_EVERY_MS, () => this.#held !== null, look);
+    void this.#watch();
+  }
+
+  /** A look at the path may hang, so it takes another thread. It is left out while nothing has changed. */
+  async #watch(): Promise<void> {
+    let seen: string | null = null;
+    let lookedAt = 0;
+    while (this.#held !== null) {
+      const sign = signOf(this.#held);
+      if (sign === null || sign !== seen || performance.now() - lookedAt >= LOOK_EVERY_MS) {
+        lookedAt = performance.now();
+        // After a failure, the next look tries again.
+        seen = (await this.#restore().catch(() => false)) ? sign : null;
+      }
+      await sleep(untilBeat(IDLE_BEAT_MS), { ref: false });
+    }
   }
 
   /** Removes the file, unless another one has replaced it. */
@@ -99,14 +127,15 @@ export class SocketFile {
     this.#hold(null);
   }
 
-  async #restore(): Promise<void> {
+  /** True if there was nothing to do. */
+  async #restore(): Promise<boolean> {
     const error = await lstat(this.#path).then(
       () => null,
       (cause) => codeOf(cause),
     );
-    if (error !== 'ENOENT' || this.#held === null) return;
+    if (error !== 'ENOENT' || this.#held === null) return true;
     const { gid, mode } = fstatSync(this.#held.socket);
-    if (!restoreDirectory(path.dirname(this.#path), fstatSync(this.#held.directory))) return;
+    if (!restoreDirectory(path.dirname(this.#path), fstatSync(this.#held.directory))) return false;
     this.#server.close();
     const held = await this.#listen();
     const wasRemoved = this.#held === null;
@@ -115,6 +144,7 @@ export class SocketFile {
       this.remove();
       this.#server.close();
     } else if ((mode & 0o077) !== 0) setSocketAccess(this.#path, gid, mode & 0o777);
+    return false;
   }
 
   #hold(held: HeldFiles | null): void {

@@ -25,20 +25,25 @@ import { performance } from 'node:perf_hooks';
 import { invariant } from '../../core/invariant.ts';
 import type { RingCalls } from '../syscalls/io-uring-calls.ts';
 import type { NativeMemory, NativeSlot } from '../syscalls/native-memory.ts';
+import { untilBeat } from '../timers.ts';
 import { type IoUring, OPERATION } from './io-uring.ts';
 
 const VISIT_MS_MAX = 100;
+/** See `isResting`. */
+export const RESTING_BEAT_MS = 1_000;
 const POLLIN = 1;
 
 export class RingLoop {
   readonly ring: IoUring;
+  /** While it returns true, timers that were not announced end only on a beat of `RESTING_BEAT_MS`. */
+  isResting: () => boolean = () => false;
   readonly #calls: RingCalls;
   readonly #libuvFd: number;
   readonly #timespec: NativeSlot;
   readonly #timespecWords: Int32Array;
   #polling = false;
   #visitDue = false;
-  #visitAt = 0;
+  #visitAt = Number.POSITIVE_INFINITY;
   #timeoutAt = Number.POSITIVE_INFINITY;
   #roundStart = 0;
   readonly #busyPoll = new BusyPoll(availableParallelism());
@@ -58,7 +63,6 @@ export class RingLoop {
   /** From now on the thread waits in the ring. */
   start(): void {
     this.#running = true;
-    this.#visitWithinMax();
     setImmediate(() => this.#round());
   }
 
@@ -92,6 +96,7 @@ export class RingLoop {
   #round(): void {
     if (!this.#running) return;
     this.#visitDue = false;
+    this.visitWithin(this.isResting() ? untilBeat(RESTING_BEAT_MS) : VISIT_MS_MAX);
     // Events of Node do not predict the next client request, so the first wait does not poll.
     this.#roundStart = Number.NEGATIVE_INFINITY;
     if (!this.#polling) {
@@ -109,7 +114,7 @@ export class RingLoop {
       this.#runDeferred();
     }
     if (!this.#running) return;
-    this.#visitWithinMax();
+    this.#visitAt = Number.POSITIVE_INFINITY;
     setImmediate(() => setImmediate(() => this.#round()));
   }
 
@@ -139,10 +144,6 @@ export class RingLoop {
       this.#deferred = [];
       for (const work of deferred) work();
     }
-  }
-
-  #visitWithinMax(): void {
-    this.#visitAt = performance.now() + VISIT_MS_MAX;
   }
 
   /** Adds a timeout to the ring, unless one in flight expires early enough. */

@@ -4,10 +4,17 @@
  * descriptor still refers to the old one.
  */
 
-import { fstat, type Stats } from 'node:fs';
+import { fstat, readlinkSync, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { backingFileOf, blockNumberIn } from '../../io/identity/device-identity.ts';
+import { tryOrNull } from '../../core/errors.ts';
+import { IDLE_LEG_WATCH_EVERY_MS, LEG_WATCH_EVERY_MS } from '../../core/time-limits.ts';
+import {
+  backingFileOf,
+  blockNumberIn,
+  idOf,
+  pathOfDescriptor,
+} from '../../io/identity/device-identity.ts';
 import { isGone } from '../../io/identity/disk.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import { within } from '../../io/timers.ts';
@@ -26,25 +33,51 @@ const UNCHANGED: PathTarget = { leadsTo: 'same', isDeleted: false };
 /** A file system that hangs must not delay the status of the mirror. */
 const ANSWER_MS_MAX = 500;
 
+/** For the loop that watches the paths of legs, and the loop devices over them. */
+export const LEG_WATCH_PACE = { busyMs: LEG_WATCH_EVERY_MS, idleMs: IDLE_LEG_WATCH_EVERY_MS.loops };
+
 export class PathWatch {
   /** The last result for each device; null: none yet. */
   readonly #known = new WeakMap<OpenDevice, PathTarget | null>();
   readonly #pending = new Set<OpenDevice>();
+  /** When each device was last examined, and its `signOf` then. */
+  readonly #asked = new WeakMap<OpenDevice, { atMs: number; sign: string | null }>();
 
-  /** Where the path of each device leads. If its file system does not answer, the last known result. */
-  async targets(devices: readonly OpenDevice[]): Promise<readonly PathTarget[]> {
-    const started = [...new Set(devices)].filter((device) => !this.#pending.has(device));
+  /**
+   * Where the path of each device leads. If its file system does not answer, the last known result.
+   * `isIdle`: a recent result is good enough, unless something shows a change.
+   */
+  async targets(devices: readonly OpenDevice[], isIdle = false): Promise<readonly PathTarget[]> {
+    const started = [...new Set(devices)].filter(
+      (device) => !this.#pending.has(device) && !(isIdle && this.#isUpToDate(device)),
+    );
     await within(ANSWER_MS_MAX, () => Promise.all(started.map((device) => this.#update(device))));
     return devices.map((device) => this.#known.get(device) ?? UNCHANGED);
   }
 
+  #isUpToDate(device: OpenDevice): boolean {
+    const { atMs = 0, sign = null } = this.#asked.get(device) ?? {};
+    const isRecent = performance.now() - atMs < IDLE_LEG_WATCH_EVERY_MS.paths;
+    return isRecent && sign !== null && sign === signOf(device);
+  }
+
   async #update(device: OpenDevice): Promise<void> {
+    this.#asked.set(device, { atMs: performance.now(), sign: signOf(device) });
     this.#pending.add(device);
     const target = await findPathTarget(device);
     // A disk that works is followed to whatever name it has now, so its old name says nothing.
     this.#known.set(device, device.isRemovable && !target.isRemoved ? UNCHANGED : target);
     this.#pending.delete(device);
   }
+}
+
+/**
+ * Changes when the file is renamed or deleted, its file system is detached, or the disk is pulled. The
+ * kernel answers from memory, so this needs no other thread. Null: unknown.
+ */
+function signOf(device: OpenDevice): string | null {
+  const loss = device.kind === 'block' ? findDiskLoss(device) : null;
+  return loss === null ? tryOrNull(() => readlinkSync(pathOfDescriptor(device.fd))) : null;
 }
 
 /** Where the path of an open device leads now. Waits for the file system, without a time limit. */
@@ -54,6 +87,9 @@ export async function findPathTarget(device: OpenDevice): Promise<PathTarget> {
   if (kind === 'remote') return UNCHANGED;
   const loss = kind === 'block' ? findDiskLoss(device) : null;
   if (loss !== null) return loss;
+  // Each call wakes two threads, so the usual case takes only one.
+  const found = await stat(path, { bigint: true }).catch(() => null);
+  if (found !== null && idOf(found) === device.identity.id) return UNCHANGED;
   let isDeleted = false;
   try {
     const opened = await promisify(fstat)(fd);

@@ -13,6 +13,7 @@
 
 import {
   OUTAGE_MS_MAX,
+  SERVER_ASK_EVERY_MS,
   SERVER_SILENCE_MS_MAX,
   SERVER_TICK_MS_MAX,
 } from '../../core/time-limits.ts';
@@ -136,6 +137,14 @@ export class RemoteLegs {
   isStalled(leg: LegIndex): boolean {
     const entry = this.#entryOf(leg);
     return entry !== undefined && entry.neededAt !== null && entry.unfence === null;
+  }
+
+  /** False if the leg is not attached, or its server has not answered a question by the next tick. */
+  isPrompt(leg: LegIndex): boolean {
+    const connections = this.#entryOf(leg)?.leg;
+    if (connections === undefined) return true;
+    const askedMs = SERVER_ASK_EVERY_MS + SERVER_TICK_MS_MAX;
+    return connections.isAttached && connections.silence.silentMs < askedMs;
   }
 
   /** True if the server answers, but no longer has the data of the leg. */

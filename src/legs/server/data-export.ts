@@ -56,6 +56,7 @@ export class DataExport implements NbdExport {
   hasWritten = false;
   /** The last flush or write with FUA has failed. */
   isFailing = false;
+  requestCount = 0;
   readonly isLeg = true;
   readonly zeroesByWriting: boolean;
   readonly isRotational: boolean;
@@ -77,6 +78,7 @@ export class DataExport implements NbdExport {
 
   submit(request: BlockRequest): void {
     const { backend, hasFastZeroes } = this.#options;
+    this.requestCount += 1;
     switch (request.verb) {
       case 'read':
         this.#read(request, request.into as Uint8Array);

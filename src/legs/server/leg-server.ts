@@ -41,6 +41,7 @@ import {
   writeLabel,
 } from '../../io/identity/label-storage.ts';
 import { isTemporary, legIdentity, legStamp } from '../../io/identity/leg-identity.ts';
+import { Idleness } from '../../io/idleness.ts';
 import { LegEnds } from '../../io/leg-ends.ts';
 import { diskProgressOf, readFileSpace } from '../../io/open/device-properties.ts';
 import { enableDirectIo } from '../../io/open/direct-io.ts';
@@ -107,6 +108,7 @@ export class LegServer {
   readonly #guard: LegGuard | null;
   readonly #watch: ServedLegWatch;
   readonly #failure = Promise.withResolvers<never>();
+  readonly #idleness = new Idleness(() => this.#data.requestCount);
   #state: ServedLeg;
   #hasLabelFailed = false;
   #isDrained = false;
@@ -171,7 +173,9 @@ export class LegServer {
     this.#exports.onLeft = () => this.#disk?.flush();
     this.#listener = new NbdListener(this.#exports, () => {}, this.#dataPath.transports);
     this.#watch = this.#startWatch();
-    this.#disk?.run().catch(this.#failure.reject);
+    // The timers of a guard decide for how long nodes are served.
+    this.#dataPath.restWhile(() => this.#guard === null && this.#idleness.isIdle);
+    this.#disk?.run(this.#idleness).catch(this.#failure.reject);
     if (options.etcd?.access.isOfCluster) void this.#lookAfter(options.etcd);
   }
 
@@ -257,7 +261,7 @@ export class LegServer {
       report: (text) => this.onProblem(text),
     });
     this.#exports.obstacle = (wanted) => this.#findObstacle(wanted);
-    watch.run().catch(this.#failure.reject);
+    watch.run(this.#idleness).catch(this.#failure.reject);
     return watch;
   }
 
@@ -294,6 +298,7 @@ export class LegServer {
 
   /** Answers the requests in flight, records the stamp of the leg, and closes it. */
   async close(): Promise<void> {
+    this.#idleness.noteWork();
     this.#disk?.close();
     await this.#watch.close();
     const seen = this.#guard?.seen;

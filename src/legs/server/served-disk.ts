@@ -6,12 +6,7 @@
 
 import fs from 'node:fs';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
-import {
-  DISK_AWAY_MS_MAX,
-  DISK_DOUBT_MS,
-  DISK_UNWATCHED_MS,
-  LEG_WATCH_EVERY_MS,
-} from '../../core/time-limits.ts';
+import { DISK_AWAY_MS_MAX, DISK_DOUBT_MS, DISK_UNWATCHED_MS } from '../../core/time-limits.ts';
 import { byteCount, legIndex } from '../../core/units.ts';
 import type { FoundLeg } from '../../engine/identity/judge-leg.ts';
 import {
@@ -21,11 +16,13 @@ import {
 } from '../../engine/identity/judge-served-data.ts';
 import type { Backend } from '../../io/backend.ts';
 import { legIdentity } from '../../io/identity/leg-identity.ts';
+import { IDLE_BEAT_MS, type Idleness } from '../../io/idleness.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
 import { type Departure, RemovableDisk } from '../../io/removable/removable-disk.ts';
-import { every, pollUntil } from '../../io/timers.ts';
+import { pollUntil } from '../../io/timers.ts';
 import { withFlag } from '../../schema/stamp-notes.ts';
 import type { DataPath } from '../data-path.ts';
+import { LEG_WATCH_PACE } from '../identity/path-watch.ts';
 import { DiskSearch } from '../identity/renamed-disks.ts';
 import { ReturnPauses } from '../identity/return-pauses.ts';
 import { heldLeg } from '../local-or-remote.ts';
@@ -67,6 +64,7 @@ export class ServedDisk {
   #device: OpenDevice;
   #identity: string | null;
   #search: DiskSearch | null = null;
+  #tickedAt = performance.now();
   #isClosed = false;
 
   constructor({ device, sizeBytes, backend, path }: ServedDiskParts, host: ServedDiskHost) {
@@ -76,6 +74,8 @@ export class ServedDisk {
     this.#identity = legIdentity(fs.fstatSync(device.fd, { bigint: true }));
     this.backend = {
       submit: (operation, done) => {
+        // The disk takes its time from the ticks, which are seldom while the server is idle.
+        if (performance.now() - this.#tickedAt > 2 * TICK_MS) this.#tick();
         if (operation.kind === 'writeLog') backend.submit(operation, done);
         else this.#disk.submit(operation, done);
       },
@@ -105,11 +105,15 @@ export class ServedDisk {
   }
 
   /** Resolves after `close`. */
-  async run(): Promise<void> {
+  async run(idleness: Idleness): Promise<void> {
     const isOpen = (): boolean => !this.#isClosed;
+    const tick = (): void => {
+      this.#tick();
+      if (this.#disk.state !== 'present') idleness.noteWork();
+    };
     await Promise.all([
-      every(TICK_MS, isOpen, () => this.#tick()),
-      every(LEG_WATCH_EVERY_MS, isOpen, () => this.#lookForDisk()),
+      idleness.every({ busyMs: TICK_MS, idleMs: IDLE_BEAT_MS }, isOpen, tick),
+      idleness.every(LEG_WATCH_PACE, isOpen, () => this.#lookForDisk()),
     ]);
   }
 
@@ -120,7 +124,8 @@ export class ServedDisk {
   }
 
   #tick(): void {
-    this.#disk.tick(performance.now());
+    this.#tickedAt = performance.now();
+    this.#disk.tick(this.#tickedAt);
     const { departure } = this.#disk;
     if (departure === null || this.#search !== null) return;
     this.#search = new DiskSearch();

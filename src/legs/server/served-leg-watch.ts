@@ -8,14 +8,13 @@
  */
 
 import { CHANGED_BY_OTHERS } from '../../core/released-sentences.ts';
-import { LEG_WATCH_EVERY_MS } from '../../core/time-limits.ts';
+import type { Idleness } from '../../io/idleness.ts';
 import { LoopWatch } from '../../io/open/loop-watch.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
-import { every } from '../../io/timers.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import type { OtherUse } from '../../schema/recorded-state.ts';
 import type { ServedLeg } from '../../state-dir/served-leg-file.ts';
-import { PathWatch } from '../identity/path-watch.ts';
+import { LEG_WATCH_PACE, PathWatch } from '../identity/path-watch.ts';
 import { type LegFinding, NOTHING_FOUND } from '../remote/ask-server.ts';
 
 type StoredUse = ServedLeg['otherUse'];
@@ -68,12 +67,12 @@ export class ServedLegWatch {
   }
 
   /** Polls the leg until `close` is called. */
-  async run(): Promise<void> {
+  async run(idleness: Idleness): Promise<void> {
     const poll = (): Promise<void> => {
-      this.#lastPoll = this.#poll();
+      this.#lastPoll = this.#poll(idleness.isIdle);
       return this.#lastPoll;
     };
-    await every(LEG_WATCH_EVERY_MS, () => !this.#isClosed, poll);
+    await idleness.every(LEG_WATCH_PACE, () => !this.#isClosed, poll);
   }
 
   /** A mirror writes this label, which may end the report of `otherUse`. Null: it erases the label. */
@@ -89,10 +88,10 @@ export class ServedLegWatch {
     await this.#lastPoll.then(() => this.#poll());
   }
 
-  async #poll(): Promise<void> {
+  async #poll(isIdle = false): Promise<void> {
     const [device, previous] = [this.device, this.finding];
     const [[target]] = await Promise.all([
-      this.#paths.targets([device]),
+      this.#paths.targets([device], isIdle),
       this.#loops.poll([device.identity]),
     ]);
     const { identity } = device;

@@ -13,7 +13,7 @@ import { hostname } from 'node:os';
 import { MirrorError } from '../../core/errors.ts';
 import type { SocketFile } from '../../io/sockets/unix-socket.ts';
 import { listenOnUnixSocket, startListening, tryUnixSocket } from '../../io/sockets/unix-socket.ts';
-import { whenLate } from '../../io/timers.ts';
+import { sleep, untilBeat, whenLate } from '../../io/timers.ts';
 import { formatNbdUri, type NbdTlsOptions } from '../../schema/nbd-uri.ts';
 import { readKeyFile } from '../client/start-tls.ts';
 import { identifyPeer, limitSilence, type Peer } from '../connection-peer.ts';
@@ -50,9 +50,9 @@ export class NbdListener {
   readonly #sessions = new Set<ClientConnection>();
   /** Called when the last connection is closed. */
   readonly #idleCallbacks: (() => void)[] = [];
-  readonly #stallTimer: NodeJS.Timeout;
   readonly #onConnectionCount: (count: number) => void;
   #isClosing = false;
+  #isClosed = false;
 
   /** `onConnectionCount` is called whenever the number of connections changes. */
   constructor(
@@ -65,11 +65,15 @@ export class NbdListener {
     this.#exports = exports;
     this.#onConnectionCount = onConnectionCount;
     this.#budget = new MemoryBudget(limits);
-    this.#stallTimer = setInterval(
-      () => this.#budget.disconnectStalled(performance.now()),
-      STALL_CHECK_INTERVAL_MS,
-    );
-    this.#stallTimer.unref();
+    void this.#disconnectStalled();
+  }
+
+  /** Until the listener is closed. */
+  async #disconnectStalled(): Promise<void> {
+    while (!this.#isClosed) {
+      await sleep(untilBeat(STALL_CHECK_INTERVAL_MS), { ref: false });
+      this.#budget.disconnectStalled(performance.now());
+    }
   }
 
   /** One for each connection that uses the export. */
@@ -96,7 +100,7 @@ export class NbdListener {
     await whenLate(ended, graceMs, () => {
       for (const session of this.#sessions) session.disconnect();
     });
-    clearInterval(this.#stallTimer);
+    this.#isClosed = true;
   }
 
   #accept(socket: Socket, address: ListenAddress): void {

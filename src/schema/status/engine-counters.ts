@@ -184,3 +184,8 @@ export function legReading({ legs }: EngineView, leg: LegIndex) {
     latencies: Array.from(of.subarray(LEG_COUNTERS.length)),
   };
 }
+
+/** Of all clients, since the activation. */
+export function countRequests(view: EngineView): number {
+  return counterOf(view, 'reads') + counterOf(view, 'writes') + counterOf(view, 'flushes');
+}

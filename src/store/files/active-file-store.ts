@@ -20,6 +20,7 @@ import type { ActivationPlan } from '../../engine/activation/activation-plan.ts'
 import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { judgeLeg } from '../../engine/identity/judge-leg.ts';
+import { IDLE_BEAT_MS } from '../../io/idleness.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { every, sleep } from '../../io/timers.ts';
 import type { LegFacts } from '../../legs/leg.ts';
@@ -37,6 +38,9 @@ import { ActiveChanges } from './change-active.ts';
 import { judgeReturn } from './judge-return.ts';
 import { ReturningDisks } from './returning-disks.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
+
+/** A mirror that lacks a leg is not idle, so only a disk that was renamed waits that long. */
+const IDLE_LOOK_EVERY_MS = 6 * IDLE_BEAT_MS;
 
 export class ActiveFileStore implements ActiveStore {
   readonly request: ActivationRequest;
@@ -131,14 +135,15 @@ export class ActiveFileStore implements ActiveStore {
   async #returnLegs(): Promise<void> {
     const goesOn = (): boolean => !this.isReadOnly && !this.#isStopping;
     await sleep(MISSING_SERVER_RETRY_MS, { ref: false });
-    await every(MISSING_SERVER_RETRY_MS, goesOn, () => this.#changes.returnUnreachableLegs());
+    const pace = { busyMs: MISSING_SERVER_RETRY_MS, idleMs: IDLE_LOOK_EVERY_MS };
+    await this.#host.idleness.every(pace, goesOn, () => this.#changes.returnUnreachableLegs());
   }
 
   async #returnDisks(): Promise<void> {
     const disks = new ReturningDisks(this.#files, this.#host, this.#changes);
     // After an error, such as a state file that cannot be written, the next look tries again.
-    await every(
-      LEG_WATCH_EVERY_MS,
+    await this.#host.idleness.every(
+      { busyMs: LEG_WATCH_EVERY_MS, idleMs: IDLE_LOOK_EVERY_MS },
       () => !this.#isStopping,
       () => disks.look().catch(expected),
     );

@@ -1,0 +1,68 @@
+/**
+ * Lets the loops of a process pause longer while it has no work, so that its machine can sleep. Each
+ * loop still runs on its own, and one that hangs delays no other.
+ */
+
+import { untilBeat } from './timers.ts';
+
+const IDLE_AFTER_MS = 30_000;
+
+/** The pauses of one loop. */
+export interface Pace {
+  readonly busyMs: number;
+  /** A multiple of `IDLE_BEAT_MS`, so that the loops of a thread wake it together. */
+  readonly idleMs: number;
+}
+
+export const IDLE_BEAT_MS = 2_000;
+
+export class Idleness {
+  readonly #countRequests: () => number;
+  readonly #sleepers = new Set<() => void>();
+  #requests = 0;
+  #workedAt = performance.now();
+
+  /** `countRequests` changes with each request of a client. Those are too frequent for `noteWork`. */
+  constructor(countRequests: () => number) {
+    this.#countRequests = countRequests;
+  }
+
+  get isIdle(): boolean {
+    const requests = this.#countRequests();
+    if (requests !== this.#requests) this.noteWork();
+    this.#requests = requests;
+    return performance.now() - this.#workedAt >= IDLE_AFTER_MS;
+  }
+
+  /** Ends the long pauses. */
+  noteWork(): void {
+    this.#workedAt = performance.now();
+    for (const wake of this.#sleepers) wake();
+  }
+
+  /** Keeps no process running. */
+  pause({ busyMs, idleMs }: Pace): Promise<void> {
+    const { isIdle } = this;
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer);
+        this.#sleepers.delete(wake);
+        resolve();
+      };
+      const timer = setTimeout(wake, isIdle ? untilBeat(idleMs) : busyMs).unref();
+      if (isIdle) this.#sleepers.add(wake);
+    });
+  }
+
+  /** Like `every` of timers.ts. */
+  async every(
+    pace: Pace,
+    goesOn: () => boolean,
+    step: () => Promise<unknown> | unknown,
+  ): Promise<void> {
+    while (goesOn()) {
+      await step();
+      await this.pause(pace);
+    }
+  }
+}
