@@ -95,7 +95,8 @@ export async function enableLeg(site: Site, request: LegRequest): Promise<Enable
   const { name } = service;
   const isKnown = stored.has(name);
   const isServed = isKnown && (await isUnit(site, 'active', name));
-  const images = isServed ? [] : await checkStart(site, service, request.sizeBytes);
+  const sizeBytes = sizeToCreate(service.path, request.sizeBytes);
+  const images = isServed ? [] : await checkStart(site, service, sizeBytes);
   const steps = await install(site, service, images, isKnown);
   const uri = uriOf(service);
   return { uri, unit: unitOf(name), steps, advice: adviseOnUse(service, uri) };
@@ -201,14 +202,21 @@ function refuseChange(site: Site, service: LegService, stored: StoredServices): 
   throw new MirrorError('SETUP_REFUSED', message, { path: service.path }, [...further, undo]);
 }
 
+/** Null: the leg exists, or no size is given. A repetition may give the size again. Throws USAGE. */
+function sizeToCreate(file: string, sizeBytes: ByteCount | null): ByteCount | null {
+  if (sizeBytes === null || !existsSync(file)) return sizeBytes;
+  if (statSync(file).size === sizeBytes) return null;
+  const message = `${file} exists, and the service serves all of it`;
+  throw new MirrorError('USAGE', message, { path: file }, 'omit --size');
+}
+
 /** Refuses what would keep the service from starting. Returns the image to create. */
 async function checkStart(
   site: Site,
   { name, path: file, address, tls }: LegService,
   sizeBytes: ByteCount | null,
 ): Promise<NewFile[]> {
-  const isRepeated = existsSync(file) && statSync(file).size === sizeBytes;
-  const images = checkNewLegs(site, [file], isRepeated ? null : sizeBytes);
+  const images = checkNewLegs(site, [file], sizeBytes);
   if (findDaemon(legPaths(site.paths), name, 'serve') !== null) {
     const hint = [retry('end that server'), retry('for a further leg', command`--name NAME`)];
     throw new MirrorError('SETUP_REFUSED', `a leg ${name} is already served`, { name }, hint);
@@ -220,9 +228,12 @@ async function checkStart(
     const hint = 'stop the program that uses the port, or choose another address with --listen';
     throw new MirrorError('LISTEN_FAILED', message, { port }, hint);
   }
-  if (tls !== null && (tls.pskFile === null || existsSync(tls.pskFile))) await checkTls(tls);
+  if (tls !== null && !canMakeKey(tls)) await checkTls(tls);
   return images;
 }
+
+const canMakeKey = ({ pskFile }: TlsSource): boolean =>
+  pskFile !== null && !existsSync(pskFile) && existsSync(path.dirname(pskFile));
 
 /** Returns what it has done. `isKnown`: the variables of the service exist. */
 async function install(

@@ -61,13 +61,17 @@ export const WITHOUT_LEG: CommandWords = command`--degraded auto`;
 const withoutDegraded = (options: CommandWords): CommandWords =>
   startsWith(options, WITHOUT_LEG) ? options.slice(WITHOUT_LEG.length) : options;
 
-/** The commands that start the service as if `activate` had `options`. */
-function startWith(name: string, unit: string, options: CommandWords): CommandWords[] {
+/**
+ * The commands that start the service as if `activate` had `options`. Without any, they let `activate`
+ * ask its question, which a service cannot.
+ */
+export function startWith(name: string, unit: string, options: CommandWords): CommandWords[] {
   const once = [
     command`mirrorctl activate ${name} ${options} --detach`,
     command`mirrorctl deactivate ${name} --yes`,
   ];
   const start = command`systemctl start ${unit}`;
+  const isAlone = startsWith(options, WITHOUT_LEG);
   // The daemon reads this setting only when it starts.
   const startAlone = [
     command`mirrorctl set ${name} degraded=auto`,
@@ -77,8 +81,8 @@ function startWith(name: string, unit: string, options: CommandWords): CommandWo
   return [
     // The service may be trying again each second.
     command`systemctl stop ${unit}`,
-    ...(withoutDegraded(options).length === 0 ? [] : once),
-    ...(startsWith(options, WITHOUT_LEG) ? startAlone : [start]),
+    ...(isAlone && options.length === WITHOUT_LEG.length ? [] : once),
+    ...(isAlone ? startAlone : [start]),
   ];
 }
 

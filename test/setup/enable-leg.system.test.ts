@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import path from 'node:path';
+import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { filesOf } from '../../src/cluster/setup/machine-files.ts';
 import { enableLeg } from '../../src/setup/enable-leg.ts';
@@ -10,6 +11,13 @@ import { LoopbackMachine, PORT } from './loopback-machine.ts';
 
 const UNITS = path.resolve(import.meta.dirname, '../../packaging/systemd');
 const KEY = `mirror-${hostname().split('.')[0]}.psk`;
+
+/** The server of an earlier test may still have its port, and other files use the first addresses. */
+let lastMachine = 100;
+function newMachine(): LoopbackMachine {
+  lastMachine += 1;
+  return new LoopbackMachine(lastMachine);
+}
 
 function listenOn({ host }: LoopbackMachine, number = 0): string[] {
   return ['--listen', `tcp:${host}:${PORT + number}`];
@@ -28,7 +36,7 @@ function leftBehind(machine: LoopbackMachine): string[] {
 }
 
 test('one line makes the image and the key, and prints a line that creates the mirror', async () => {
-  const machine = new LoopbackMachine(1);
+  const machine = newMachine();
   const { serving, unit, next } = await enable(
     machine,
     'b "$.img',
@@ -45,18 +53,19 @@ test('one line makes the image and the key, and prints a line that creates the m
 });
 
 test('a repetition keeps the key, the address and the running server', async () => {
-  const machine = new LoopbackMachine(1);
+  const machine = newMachine();
   const first = await enable(machine, 'b.img', '--size', '8M', ...listenOn(machine));
   const read = () => [KEY, 'mirrorctl-serve@b.pid'].map((file) => readFileSync(machine.at(file)));
   const before = read();
   const second = await enable(machine, 'b.img', '--size', '8M');
   expect([second.serving, read()]).toEqual([first.serving, before]);
-  await machine.kill();
+  expect((await refusal(machine, 'b.img', '--size', '16M')).hint).toBe('omit --size');
+  await execa('systemctl', ['disable', '--now', first.unit], { env: machine.env });
   expect((await enable(machine, 'b.img', '--size', '8M')).serving).toBe(first.serving);
 });
 
 test('a key that exists is used as it is', async () => {
-  const machine = new LoopbackMachine(1);
+  const machine = newMachine();
   const key = `alice:${'ab'.repeat(32)}\n`;
   writeFileSync(machine.at('own.psk'), key, { mode: 0o600 });
   const words = ['b.img', '--size', '8M', '--tls-psk', 'own.psk', ...listenOn(machine)];
@@ -66,7 +75,7 @@ test('a key that exists is used as it is', async () => {
 });
 
 test('a leg that is set up gets no other key, name or image', async () => {
-  const machine = new LoopbackMachine(1);
+  const machine = newMachine();
   await enable(machine, 'b.img', '--size', '8M', ...listenOn(machine));
   const before = leftBehind(machine);
   for (const words of [
@@ -83,7 +92,7 @@ test('a leg that is set up gets no other key, name or image', async () => {
 });
 
 test('a second leg has the same key, and needs a port of its own', async () => {
-  const machine = new LoopbackMachine(1);
+  const machine = newMachine();
   await enable(machine, 'b.img', '--size', '8M', ...listenOn(machine));
   const taken = await refusal(machine, 'c.img', '--size', '8M', ...listenOn(machine));
   expect([taken.code, existsSync(machine.at('c.img'))]).toEqual(['LISTEN_FAILED', false]);
@@ -99,14 +108,14 @@ test('a second leg has the same key, and needs a port of its own', async () => {
 });
 
 test('a service that does not start leaves nothing behind', async () => {
-  const machine = new LoopbackMachine(1);
+  const machine = newMachine();
   machine.env = { ...machine.env, MIRRORCTL: 'false' };
   const { code } = await refusal(machine, 'b.img', '--size', '8M', ...listenOn(machine));
   expect([code, leftBehind(machine)]).toEqual(['SETUP_FAILED', []]);
 });
 
 test('a machine without systemd is refused before anything is made', async () => {
-  const machine = new LoopbackMachine(1);
+  const machine = newMachine();
   machine.env = { ...machine.env, PATH: machine.directory };
   const { message } = await refusal(machine, 'b.img', '--size', '8M', ...listenOn(machine));
   expect([message, leftBehind(machine)]).toEqual(['systemctl is not installed', []]);
@@ -122,7 +131,7 @@ test.each([
   ['--listen', 'tcp:127.0.0.1:0'],
   ['--log', 'etcd://127.0.0.1:1'],
 ])('%s %s is refused', async (...words) => {
-  const machine = new LoopbackMachine(1);
+  const machine = newMachine();
   const { code } = await refusal(machine, 'b.img', '--size', '8M', ...words);
   expect([code, leftBehind(machine)]).toEqual(['USAGE', []]);
 });

@@ -27,7 +27,7 @@ import { BackupFile, HealthFile, TroubleFile } from '../../state-dir/health-file
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import { refuseForeignState } from '../../state-dir/paths.ts';
 import { isStateReadOnly, readOnlyStateError } from '../../state-dir/read-only-state.ts';
-import { findEnabledService } from '../../state-dir/service-unit.ts';
+import { findEnabledService, startWith } from '../../state-dir/service-unit.ts';
 import { readSettings } from '../../state-dir/settings-file.ts';
 import { overrulesDegraded } from '../../status/start-alone.ts';
 import { unknownVerdict } from '../../status/verdict/verdict-words.ts';
@@ -117,12 +117,20 @@ export async function reportFailedActivation(
   const alerts = openAlerts(mirror, hooks);
   if (alerts.hooks.alertCommands.length === 0 && !isService) return;
   alerts.file.update({ shouldBeActive: true });
-  const needsTerminal = error.exitCode === EXIT.usage || error.advice.length === 0;
-  const activate = (options: CommandWords): CommandWords =>
-    command`mirrorctl activate ${mirror.name} ${options} --detach`;
-  const action = needsTerminal ? [step('', activate([]))] : withRetriesAs(error.advice, activate);
+  const action = adviseOnFailure(mirror, error);
   const condition = withoutDaemon(`it cannot be activated: ${error.message}`, action);
   await Promise.all([sendIfDue(mirror, alerts, condition), alerts.close()]);
+}
+
+/** For a reader who has not typed the command, and so could not answer its question. */
+function adviseOnFailure({ paths, name }: MirrorAccess, error: MirrorError): Advice {
+  const unit = findEnabledService(paths, name);
+  if (unit !== null && error.code === 'CONFIRMATION_NEEDED')
+    return [step('to decide on a terminal: ', ...startWith(name, unit, []))];
+  const needsTerminal = error.exitCode === EXIT.usage || error.advice.length === 0;
+  const activate = (options: CommandWords): CommandWords =>
+    command`mirrorctl activate ${name} ${options} --detach`;
+  return needsTerminal ? [step('', activate([]))] : withRetriesAs(error.advice, activate);
 }
 
 /**
