@@ -1,5 +1,6 @@
 # A client on a machine writes numbered entries to the disk of the mirror, each into a block of its own, and flushes each.
-# The file `flushed` here gets the number of each entry whose flush has succeeded.
+# The file `flushed` here gets the number of each entry whose flush has succeeded. `host1.flushed` has those of a version
+# that the mirror has given up.
 
 # A container has no NBD driver, so nbdfuse provides a file in place of /dev/mirrorctl/m0.
 DISK=/run/mirrorctl/m0.disk
@@ -14,7 +15,7 @@ has_flushed() { (($(count_flushed) >= $1)); }
 # start_client HOST: it writes until `stop_client` or a power failure, and ends at the first error.
 start_client() {
   # The entry after the last flushed one may have been written.
-  local first=$(($(cat flushed ./*.flushed | sort --numeric | tail -n 1) + 2))
+  local first=$(($(cat flushed host1.flushed | sort --numeric | tail -n 1) + 2))
   on "$1" 'touch /run/writing'
   machine run "$1" "for ((number = $first; ; number++)); do
       [ -e /run/writing ] && echo entry \$number |
