@@ -14,7 +14,7 @@ const PROGRAMS = [
   ...['mv', 'rm', 'cp', 'truncate', 'mount', 'umount', 'swapoff', 'modprobe', 'ssh', 'etcdctl'],
   ...['blockdev', 'losetup', 'sfdisk', 'growpart', 'wipefs', 'mdadm', 'dmsetup', 'ddrescue'],
   ...['btrfs', 'e2fsck', 'resize2fs', 'ntfsresize', 'pvresize', 'fsfreeze', 'fstrim'],
-  ...['mkfs\\.\\w+', 'qemu-img', 'nbdcopy', 'nbdinfo', 'scp'],
+  ...['mkfs\\.\\w+', 'qemu-img', 'nbdcopy', 'nbdinfo', 'scp', 'sed'],
 ].join('|');
 
 /** After these words, mirrorctl is the subject of a sentence: "mirrorctl keeps", "mirrorctl cannot". */
