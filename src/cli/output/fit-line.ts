@@ -11,7 +11,19 @@ import { widthOf } from '../../core/text-width.ts';
 /** Other programs that advice names. Further ones are recognized by an option or a path after their name. */
 const PROGRAMS = [
   ...['sudo', 'systemctl', 'journalctl', 'apt', 'env', 'echo', 'kill', 'chown', 'dd'],
-  ...['mv', 'rm', 'cp', 'truncate', 'mount', 'umount', 'swapoff', 'modprobe', 'ssh', 'etcdctl'],
+  ...[
+    'mv',
+    'rm',
+    'cp',
+    'sed',
+    'truncate',
+    'mount',
+    'umount',
+    'swapoff',
+    'modprobe',
+    'ssh',
+    'etcdctl',
+  ],
   ...['blockdev', 'losetup', 'sfdisk', 'growpart', 'wipefs', 'mdadm', 'dmsetup', 'ddrescue'],
   ...['btrfs', 'e2fsck', 'resize2fs', 'ntfsresize', 'pvresize', 'fsfreeze', 'fstrim'],
   ...['mkfs\\.\\w+', 'qemu-img', 'nbdcopy', 'nbdinfo', 'scp', 'sed'],
