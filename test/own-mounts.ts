@@ -8,10 +8,13 @@ import { ForksPoolWorker, type PoolOptions, type PoolRunnerInitializer } from 'v
 import { SECONDS_FILE } from './processor-seconds.ts';
 
 const NAME = 'own-mounts';
-/** tini adopts the detached daemons of the tests, so that their processor time is counted for their file. */
+/**
+ * tini adopts the detached daemons of the tests, so that their processor time is counted for their file.
+ * It gives the worker a process group, to all of which it must pass a signal on.
+ */
 const REAPER =
   SECONDS_FILE !== undefined && spawnSync('tini', ['--version']).status === 0
-    ? ['tini', '-s', '--', 'setpriv', '--pdeathsig', 'KILL']
+    ? ['tini', '-s', '-g', '--', 'setpriv', '--pdeathsig', 'KILL']
     : [];
 const [PROGRAM, ...WORDS] = [...REAPER, 'unshare', '--mount'];
 
