@@ -45,7 +45,7 @@
  *   --contenders LIST  quorum,default,protected,core; the first is the reference. `protected` has
  *                      checksums and backups, `other-quorum` another `aio`. `--against` adds
  *                      `other-default`, and allows `other-protected` and `other-core`.
- *   --warm-up SECONDS  before each turn; half of `--seconds`
+ *   --warm-up SECONDS  before each turn; half of `--seconds`, and at least 3
  *   --keep DIRECTORY   puts the legs there, and keeps them filled for the next run
  *
  * `kernel` needs Debian 12 and 7 GiB of memory, but neither root nor an idle machine. It downloads
@@ -132,6 +132,8 @@ function select<Item>(
 
 const usualContenders = `quorum,default,protected,core${against ? ',other-default' : ''}`;
 const turnSeconds = Number(values.seconds ?? (quick ? 1 : 6));
+/** Each turn has a new daemon, for which V8 compiles during the first seconds. */
+const warmUpSecondsMin = quick ? 0 : 3;
 const onDisk = {
   ...local,
   contenders: select(
@@ -141,7 +143,7 @@ const onDisk = {
   ),
   modes: select(values.modes, MODES, String),
   seconds: turnSeconds,
-  warmUpSeconds: Number(values['warm-up'] ?? turnSeconds / 2),
+  warmUpSeconds: Number(values['warm-up'] ?? Math.max(turnSeconds / 2, warmUpSecondsMin)),
   parent: tmpdir(),
   keep: values.keep,
 };
