@@ -26,6 +26,8 @@ measure() { # NAME, and the arguments of the client from KIND to COUNT
 }
 
 play_loads() {
+  # The first write to a block of null_blk costs more, so the blocks of an earlier mirror would favor this one.
+  prepare_loads
   SEED=$((ROUND * 100))
   mirror create_equal
   # V8 compiles the code for requests, which touch only the first extent. Each new kind of load lets it compile again.
