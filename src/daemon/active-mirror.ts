@@ -114,7 +114,7 @@ export class ActiveMirror {
   /** Those who wait for the event that tells whether the log could be reattached. */
   readonly #logResults = new Set<(isReattached: boolean) => void>();
   readonly #damageEvents = new DamageEvents();
-  readonly #idleness = new Idleness(() => countRequests(this.#activeStore.table.view));
+  readonly idleness = new Idleness(() => countRequests(this.#activeStore.table.view));
   #stopReport: StopReport | null = null;
   /** What `stop` found out before it stopped the worker; null: not called yet. */
   #badLegs: Promise<readonly string[]> | null = null;
@@ -134,7 +134,7 @@ export class ActiveMirror {
     );
     const file = new HealthFile(request.paths, definition.name, isReadOnly);
     this.monitor = new HealthMonitor(activeStore, new Alerts(file, hooks, report), {
-      idleness: this.#idleness,
+      idleness: this.idleness,
       status: () => this.status(),
       answer: (asked) => this.answer(asked),
       report,
@@ -191,14 +191,14 @@ export class ActiveMirror {
   }
 
   answer(request: ControlRequest): Promise<ControlAnswer> {
-    if (!ONLY_LOOKING.includes(request.ask)) this.#idleness.noteWork();
+    if (!ONLY_LOOKING.includes(request.ask)) this.idleness.noteWork();
     return this.#requests.answer(request);
   }
 
   /** Deactivates the mirror. Further calls wait for the same deactivation. */
   stop(isSignal = false): Promise<DeactivationReport> {
     this.spares.close();
-    this.#idleness.noteWork();
+    this.idleness.noteWork();
     this.#failOn(this.#activeStore.stopWaiting());
     this.#badLegs ??= this.#prepareStop(isSignal).finally(() =>
       this.#worker.post({ kind: 'stop' }),
@@ -228,7 +228,7 @@ export class ActiveMirror {
   #createHost(): StoreHost {
     return {
       serving: this.serving,
-      idleness: this.#idleness,
+      idleness: this.idleness,
       snapshot: () => this.#worker.run({ command: 'snapshot' }),
       acceptFailure: (leg, staysHeld = false) =>
         this.#worker.run({ command: 'acceptFailure', leg, staysHeld }),
@@ -352,7 +352,7 @@ export class ActiveMirror {
     const { error } = this.#reload.check;
     if (error !== null) this.#report(notice('record-unreadable', 'warning', error.message));
     this.#serving.resolve();
-    const idleness = this.#idleness;
+    const { idleness } = this;
     const unwatch = watchForFreeze(this.#activeStore.request.paths.stateDir, idleness);
     this.stopped.then(unwatch, unwatch);
     this.#failOn(this.legWatch.run(idleness));

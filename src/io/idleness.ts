@@ -38,6 +38,13 @@ export class Idleness {
   noteWork(): void {
     this.#workedAt = performance.now();
     for (const wake of this.#sleepers) wake();
+    this.#sleepers.clear();
+  }
+
+  /** Resolves as soon as there is work, or has been recently. */
+  untilBusy(): Promise<void> {
+    if (!this.isIdle) return Promise.resolve();
+    return new Promise((resolve) => this.#sleepers.add(resolve));
   }
 
   /** Keeps no process running. */

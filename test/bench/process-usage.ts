@@ -27,13 +27,14 @@ export async function measureProcess(pid: number, seconds: number): Promise<stri
 /** Of all threads. Source: Documentation/scheduler/sched-stats.rst of Linux, proc_pid_io(5). */
 function usageOf(pid: number): Usage {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, 'utf8');
-  const threads = readdirSync(`/proc/${pid}/task`).map((thread) =>
-    read(`task/${thread}/schedstat`).split(' ').map(Number),
-  );
-  const sum = (field: number): number => threads.reduce((all, fields) => all + fields[field], 0);
+  const sum = (file: string, pattern: RegExp): number =>
+    readdirSync(`/proc/${pid}/task`)
+      .map((thread) => Number(pattern.exec(read(`task/${thread}/${file}`))?.[1]))
+      .reduce((all, one) => all + one, 0);
   return {
-    processorSeconds: sum(0) / 1e9,
-    wakeUps: sum(2),
+    processorSeconds: sum('schedstat', /^(\d+)/) / 1e9,
+    // A thread that was only preempted has not slept.
+    wakeUps: sum('status', /^voluntary_ctxt_switches:\s+(\d+)/m),
     writtenBytes: Number(/^write_bytes: (\d+)/m.exec(read('io'))?.[1]),
   };
 }

@@ -8,6 +8,7 @@
  * fails, the mirror stays active.
  */
 import type { ControlAnswer, ControlRequest } from '../../daemon/control/protocol/messages.ts';
+import type { Idleness } from '../../io/idleness.ts';
 import { isEngineMissing } from '../../mirror/daemon-connection.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { type Flags, refuseTogether } from '../args/parse-arguments.ts';
@@ -39,6 +40,7 @@ export function wantsDashboard(environment: Environment, flags: Flags): boolean 
 /** An active mirror of this process. */
 export interface LocalMirror {
   readonly definition: { readonly name: string };
+  readonly idleness: Pick<Idleness, 'untilBusy'>;
   status(): Promise<MirrorStatus>;
   answer(request: ControlRequest): Promise<ControlAnswer>;
   stop(): Promise<unknown>;
@@ -69,7 +71,7 @@ export class Foreground {
     if (table !== null) this.#dashboardClosed = this.#openDashboard(mirror, table);
     const ended = AbortSignal.any([this.#environment.interruption(), this.#ended.signal]);
     void this.#dashboardClosed.then(() =>
-      followRecovery(this.#environment, this.#progress, () => mirror.status(), ended),
+      followRecovery(this.#environment, this.#progress, mirror, ended),
     );
   }
 
@@ -119,17 +121,18 @@ const STATUS_EVERY_MS = 500;
 async function followRecovery(
   environment: Environment,
   progress: Progress,
-  readStatus: () => Promise<MirrorStatus>,
+  mirror: LocalMirror,
   ended: AbortSignal,
 ): Promise<void> {
   while (!progress.isSilent && !ended.aborted) {
-    const status = await readStatus().catch((error: unknown) => {
+    const status = await mirror.status().catch((error: unknown) => {
       if (isEngineMissing(error)) return null;
       throw error;
     });
     if (status === null || ended.aborted) break;
     showRecovery(progress, status);
     await environment.sleep(STATUS_EVERY_MS);
+    await mirror.idleness.untilBusy();
   }
   progress.end();
 }
