@@ -13,6 +13,7 @@ import path from 'node:path';
 import { addressOf, CONFIG_DIRECTORY } from '../cluster/setup/machine-files.ts';
 import { type Advice, type CommandWords, command, retry, step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
+import { quoted } from '../core/printable.ts';
 import type { ByteCount } from '../core/units.ts';
 import { createFiles, type NewFile } from '../io/open/create-files.ts';
 import { readDocument } from '../io/open/read-bounded.ts';
@@ -302,7 +303,7 @@ function adviseOnUse({ path: file, tls }: LegService, uri: string): Advice {
       ? step('go to the machine of the mirror')
       : step('on the machine of the mirror: ', command`scp -p ${`${hostname()}:${key}`} ${key}`);
   const warning = step(
-    `${file} has no link in /dev/disk/by-id, and may be another disk after a boot`,
+    `${quoted(file)} has no link in /dev/disk/by-id, and may be another disk after a boot`,
   );
   return [first, ...ways, ...(path.dirname(file) === '/dev' ? [warning] : [])];
 }

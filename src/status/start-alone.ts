@@ -20,7 +20,8 @@ export function withStartAlone(
 ): Advice {
   const ways = advice.map(withOption);
   if (start === 'lacks-source') return ways;
-  const activate = command`mirrorctl activate ${name} ${WITHOUT_LEG}`;
+  const activate = command`mirrorctl activate ${name} ${WITHOUT_LEG} --detach`;
+  const dryRun = command`mirrorctl activate ${name} ${WITHOUT_LEG} -n`;
   // A log in etcd knows of each machine that has served the mirror.
   const condition =
     log.type === 'etcd'
@@ -28,8 +29,8 @@ export function withStartAlone(
       : ', which is safe unless another machine has taken over with that leg';
   const alone =
     start === 'starts'
-      ? step(`${FORBIDDEN}; to start alone${condition}: `, [...activate, '--detach'])
-      : step(`${FORBIDDEN}; to see what else prevents one: `, [...activate, '--dry-run']);
+      ? step(`${FORBIDDEN}; to start alone${condition}: `, activate)
+      : step(`${FORBIDDEN}; to see what else prevents one: `, dryRun);
   return ways.toSpliced(1, 0, alone);
 }
 
