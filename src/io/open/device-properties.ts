@@ -176,7 +176,7 @@ function describeSpace(file: fs.Stats, { blocks, bavail, bsize }: fs.StatsFs): F
  * only this distinguishes it from one that hangs.
  */
 export interface DiskProgress {
-  /** False if the data ends in a file system whose writes the kernel does not count, such as btrfs or NFS. */
+  /** False if a flush may be advancing where the kernel does not count, as in btrfs or NFS. */
   readonly showsAllWork: boolean;
   /** Returns a number that changes when a write completes; 0: the kernel does not count. */
   read(): number;
@@ -187,6 +187,7 @@ export interface DiskProgress {
  * they start, also those that never end.
  */
 const WRITE_TICKS_FIELD = 7;
+const IN_FLIGHT_FIELD = 8;
 
 /** The progress of the disk below a local leg. Null: the leg is remote, or missing. */
 export function diskProgressOf({
@@ -201,13 +202,15 @@ export function diskProgressOf({
   const devices = [...new Set([number, below])];
   return {
     get showsAllWork() {
-      return readWriteTicks(below) > 0;
+      // What a loop device has in flight may be a flush of gigabytes that no counter here shows.
+      const waitsBelow = backingFileOf(below) !== null && readCounter(below, IN_FLIGHT_FIELD) > 0;
+      return readCounter(below, WRITE_TICKS_FIELD) > 0 && !waitsBelow;
     },
-    read: () => devices.reduce((sum, device) => sum + readWriteTicks(device), 0),
+    read: () => devices.reduce((sum, device) => sum + readCounter(device, WRITE_TICKS_FIELD), 0),
   };
 }
 
-function readWriteTicks(number: string): number {
+function readCounter(number: string, field: number): number {
   const counters = readSysfs(`/sys/dev/block/${number}/stat`)?.split(/\s+/);
-  return Number(counters?.[WRITE_TICKS_FIELD] ?? 0);
+  return Number(counters?.[field] ?? 0);
 }

@@ -75,8 +75,8 @@ export class LoopWatch {
   #counted = this.#counters;
   #attachments: Attachment[] = [];
   #own: readonly DeviceIdentity[] = [];
-  /** Linux's count of uevents before the last update. Each attachment and detachment is one. */
-  #uevents: string | null = null;
+  /** The result of `readSign` before the last update. */
+  #sign: string | null = null;
 
   /** Reads the state of all loop devices; calls must not overlap. `own`: the devices in use. */
   async poll(own: readonly DeviceIdentity[], limitMs: number = ANSWER_MS_MAX): Promise<void> {
@@ -90,11 +90,11 @@ export class LoopWatch {
     await within(limitMs, () => Promise.all(asked.map((one) => identify(one, own))));
   }
 
-  /** An update reads several files for each disk of the machine, and this usually only one. */
+  /** An update reads several files for each disk of the machine, and this usually only two. */
   #hasNews(): boolean {
-    const before = this.#uevents;
-    this.#uevents = readSysfs('/sys/kernel/uevent_seqnum');
-    if (before === null || before !== this.#uevents) return true;
+    const before = this.#sign;
+    this.#sign = readSign();
+    if (before === null || before !== this.#sign) return true;
     return this.#attachments.some(({ name, isAttached, backing }) => {
       if (!isAttached) return true;
       if (backing === null || !sharesStorage(backing, this.#own)) return false;
@@ -179,6 +179,15 @@ export function mayHideAttachment(
   const last = Math.max(0, ...before);
   const taken = present.filter((one) => one > last && one < sequence);
   return Number.isNaN(sequence) || sequence - last - 1 - taken.length >= 2;
+}
+
+/**
+ * Changes with each attachment and detachment; null: unknown. The count of uevents alone would miss
+ * attachments on Linux 5.19 to 6.14, and the list of devices that have a size would miss an exchange.
+ */
+function readSign(): string | null {
+  const [uevents, devices] = ['/sys/kernel/uevent_seqnum', '/proc/partitions'].map(readSysfs);
+  return uevents === null || devices === null ? null : `${uevents}\n${devices}`;
 }
 
 /** The `diskseq` of all disks, by name. */

@@ -18,6 +18,7 @@ import {
   chmodSync,
   chownSync,
   closeSync,
+  constants,
   existsSync,
   fstatSync,
   linkSync,
@@ -61,7 +62,8 @@ export async function listenOnUnixSocket(
     bindPrivately(server, socketPath, options, async (bindingPath) => {
       await linkOrReplaceStale(bindingPath, socketPath);
       const hold = (file: string): number => openSync(file, O_PATH);
-      return { socket: hold(bindingPath), directory: hold(path.dirname(socketPath)) };
+      const name = openSync(socketPath, O_PATH | constants.O_NOFOLLOW);
+      return { socket: hold(bindingPath), name, directory: hold(path.dirname(socketPath)) };
     });
   return new SocketFile(server, socketPath, listen, await listen());
 }
@@ -69,18 +71,17 @@ export async function listenOnUnixSocket(
 /** Descriptors, which tell the last owner and mode also of a file that was deleted. */
 interface HeldFiles {
   readonly socket: number;
+  /** The same file, opened by its final path, under which another user may have put something else. */
+  readonly name: number;
   readonly directory: number;
 }
 
 /**
  * Changes when the socket is deleted or moved, or its directory is. The kernel answers from memory,
- * on the local file systems on which a socket works. Null: unknown.
+ * without asking the file system. Null: unknown.
  */
-function signOf({ socket, directory }: HeldFiles): string | null {
-  return tryOrNull(() => {
-    const { nlink, ctimeMs } = fstatSync(socket);
-    return `${nlink} ${ctimeMs} ${readlinkSync(pathOfDescriptor(directory))}`;
-  });
+function signOf({ name }: HeldFiles): string | null {
+  return tryOrNull(() => readlinkSync(pathOfDescriptor(name)));
 }
 
 /** Makes the socket again, with its group and mode, whenever it was deleted. Connections stay. */
