@@ -170,8 +170,16 @@ export function describeNoQuorum(machines: readonly MachineReport[], variables: 
   const hasData = machines.some(({ local, silence }) => local && silence !== 'data-lost');
   if (!hasData || 2 * gone.length < machines.length) return { status, action: [usual] };
   const hosts = gone.map(({ host }) => host).join(' and ');
+  const others = machines
+    .filter((one) => !one.local && !gone.includes(one))
+    .map(({ host }) => host);
+  // Each survivor prints this advice, and two that follow it would be two clusters.
+  const onlyOne =
+    others.length === 0
+      ? ''
+      : `choose the survivor that was active last; if that is this one, first stop etcd and the mirrors on ${others.join(' and ')}, and never do this there as well, then `;
   const goOnAlone = step(
-    `only if ${hosts} will never run again, let this machine go on alone, which can lose writes that only they have (cluster.md, "If most machines are lost"): `,
+    `only if ${hosts} will never run again, ${onlyOne}let this machine go on alone, which can lose writes that only they have (cluster.md, "If most machines are lost"): `,
     command`sed -i ${'$a ETCD_FORCE_NEW_CLUSTER=true'} ${variables}`,
     RESTART,
   );

@@ -9,7 +9,7 @@ import {
   type Advice,
   type CommandWords,
   command,
-  formatStep,
+  formatAdvice,
   type Step,
   startsWith,
   step,
@@ -111,12 +111,20 @@ function throughService(way: Step, serviceOf: ServiceOf): Step {
   };
 }
 
+/** A chain of commands ends at its first failure, which must not leave the mirror with `degraded=auto`. */
+function stepsThroughService(way: Step, serviceOf: ServiceOf): Step[] {
+  const reworded = throughService(way, serviceOf);
+  const reset = reworded.commands.find((words) => words.includes('degraded=no'));
+  if (reworded === way || reset === undefined) return [reworded];
+  return [reworded, step('if that has failed or was interrupted, protect the next boot: ', reset)];
+}
+
 /** Returns `advice` itself if nothing changes. */
 export function withServiceCommands(advice: Advice, serviceOf: ServiceOf): Advice {
-  const reworded = advice.map((way) => {
-    if (advice.length > 1 || way.commands.length > 0) return throughService(way, serviceOf);
+  const reworded = advice.flatMap((way) => {
+    if (advice.length > 1 || way.commands.length > 0) return stepsThroughService(way, serviceOf);
     const sentence = withActivationsAs(way.sentence, (commands) =>
-      formatStep(throughService(step('', ...commands), serviceOf)),
+      formatAdvice(stepsThroughService(step('', ...commands), serviceOf)),
     );
     return sentence === way.sentence ? way : { ...way, sentence };
   });

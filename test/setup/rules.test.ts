@@ -191,6 +191,18 @@ test('a certificate that has ended is renewed only after a look at the clock', (
   );
 });
 
+test('of several survivors, only one is told to go on alone', () => {
+  const machines = [
+    { host: 'a', local: true, silence: 'waiting' },
+    { host: 'b', local: false, silence: 'waiting' },
+    { host: 'c', local: false, silence: 'unreachable' },
+    { host: 'd', local: false, silence: 'unreachable' },
+  ];
+  expect(formatAdvice(describeNoQuorum(machines, 'env').action)).toContain(
+    'first stop etcd and the mirrors on b, and never do this there as well',
+  );
+});
+
 test('a machine is told to go on alone only if it has the data of etcd, and most others may be lost', () => {
   const own = { ...UP, local: true, etcd: 'waiting' };
   const goesOn = (...machines) =>

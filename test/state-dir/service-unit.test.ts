@@ -24,11 +24,11 @@ test.each([
   ],
   [
     'mirrorctl activate m-1 --degraded auto --detach',
-    'systemctl stop mirrorctl@m-1 && mirrorctl set m-1 degraded=auto && systemctl start mirrorctl@m-1 && mirrorctl set m-1 degraded=no',
+    'systemctl stop mirrorctl@m-1 && mirrorctl set m-1 degraded=auto && systemctl start mirrorctl@m-1 && mirrorctl set m-1 degraded=no; if that has failed or was interrupted, protect the next boot: mirrorctl set m-1 degraded=no',
   ],
   [
     'mirrorctl activate m-1 --degraded auto --source 1 --yes --detach',
-    'systemctl stop mirrorctl@m-1 && mirrorctl activate m-1 --degraded auto --source 1 --yes --detach && mirrorctl deactivate m-1 --yes && mirrorctl set m-1 degraded=auto && systemctl start mirrorctl@m-1 && mirrorctl set m-1 degraded=no',
+    'systemctl stop mirrorctl@m-1 && mirrorctl activate m-1 --degraded auto --source 1 --yes --detach && mirrorctl deactivate m-1 --yes && mirrorctl set m-1 degraded=auto && systemctl start mirrorctl@m-1 && mirrorctl set m-1 degraded=no; if that has failed or was interrupted, protect the next boot: mirrorctl set m-1 degraded=no',
   ],
 ])('with an enabled service, `%s` becomes `%s`', (advice, reworded) => {
   expect(reword(advice)).toBe(reworded);

@@ -133,8 +133,9 @@ export class LegAvailability {
   /** A pause is only worth its price while the mirror has all data elsewhere. */
   #mayReturn(leg: LegIndex): boolean {
     if (this.#returns.isPauseOver(this.#placeOf(leg), this.timed.elapsed)) return true;
-    const complete = findCompleteLegs(this.#host.table().engine);
-    return !complete.some((other) => other !== leg && this.#answers(other));
+    const { engine } = this.#host.table();
+    if (engine.state.badBytes.unreadable.length > 0) return true;
+    return !findCompleteLegs(engine).some((other) => other !== leg && this.#answers(other));
   }
 
   /** True if the leg answers again, but stays out because it keeps leaving. */

@@ -1,8 +1,19 @@
 /** A remote leg falls silent, or only seems to, while the mirror has the default time limit. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import { SECTOR } from '../../machine/files.ts';
 import { ModelLeg } from '../support/model-leg.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
-import { bootNewMachine, ETCD, fs, KIB, nowMs, poll, scratchDirectory } from '../support/stage.ts';
+import {
+  bootNewMachine,
+  ETCD,
+  eventually,
+  fileAt,
+  fs,
+  KIB,
+  nowMs,
+  poll,
+  scratchDirectory,
+} from '../support/stage.ts';
 
 const SIZE = 64 * KIB;
 /** Well below `--io-timeout`. */
@@ -81,7 +92,7 @@ const causeOf = async (mirror: ModelMirror) => (await mirror.status()).legs[1]?.
 /** Ends while the leg answers again, and has to wait for 16 seconds. */
 async function flap(log: string[]) {
   const servers = await Promise.all([serve(log), serve(log)]);
-  const mirror = await activate([servers[0].uri, servers[1].uri], ...log);
+  const mirror = await activate([servers[0].uri, servers[1].uri], '--region-size', '8k', ...log);
   for (let count = 0; count < 4; count += 1) {
     await drop(mirror, servers[1]);
     await mirror.inSync();
@@ -111,6 +122,14 @@ describe.each([
     await poll(async () => (await mirror.status()).legs[1]?.state).not.toBe('out');
     expect(nowMs() - since).toBeLessThan(8_000);
   });
+});
+
+test('a leg that keeps leaving returns immediately when only it can read some bytes', async () => {
+  const { mirror, servers, since } = await flap([]);
+  fileAt(servers[0].file).unreadable.add((32 * KIB) / SECTOR);
+  const client = await mirror.connect();
+  await eventually(() => client.read(32 * KIB, 4 * KIB));
+  expect(nowMs() - since).toBeLessThan(8_000);
 });
 
 test('a leg that keeps leaving returns immediately when no other one answers', async () => {
