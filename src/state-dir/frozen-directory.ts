@@ -9,7 +9,7 @@ import { rmdir } from 'node:fs';
 import path from 'node:path';
 import { IDLE_BEAT_MS, type Idleness } from '../io/idleness.ts';
 
-const PACE = { busyMs: 200, idleMs: 2 * IDLE_BEAT_MS };
+const PACE = { busyMs: 200, idleMs: 5 * IDLE_BEAT_MS };
 const ANSWER_MS_MAX = 200;
 
 /** Null: the directory answers, or this process is no daemon. */
