@@ -26,7 +26,7 @@ export const command: Command = {
   flags: {
     until: {
       choices: WAIT_STATES,
-      help: 'state to wait for: in-sync (all regions), idle (no recovery or check), healthy (in sync, all legs alive and connected), or redundant (healthy, and it would survive the next failure)',
+      help: 'state to wait for: in-sync (all regions), idle (no recovery or check), healthy (the health is ok, although free space may still differ), or redundant (healthy, and it would survive the next failure)',
     },
     timeout: { metavar: 'SECS', help: 'fail after SECS seconds' },
     ...PROGRESS_FLAG,

@@ -27,7 +27,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   reloading: { remedy: 'Wait.' },
   'no-usable-copy': {
     remedy:
-      'Bring back the leg that `status` names. If it is lost for good, deactivate the mirror; `mirrorctl activate m0 --source LEG --yes --detach` continues with the older data of another leg. If no leg is left, `mirrorctl backup rollback m0` [returns to the last backup](backups.md#if-all-disks-are-lost).',
+      'Bring back the leg that `status` names. If it is lost for good, deactivate the mirror; `mirrorctl activate m0 --source LEG --detach` continues with the older data of another leg. If no leg is left, `mirrorctl backup rollback m0` [returns to the last backup](backups.md#if-all-disks-are-lost).',
   },
   'state-file-unwritable': {
     remedy:

@@ -242,7 +242,10 @@ testUnless(noEtcd ?? missing('openssl'))(
     const ports = await freePorts(3);
     const served: string[] = [];
     let printed = '';
-    for (const { host, command } of exampleAfter('docs/shared-log.md', 'Create the mirror')) {
+    const steps = ['Create the mirror', 'Shared use'].flatMap((heading) =>
+      exampleAfter('docs/shared-log.md', heading),
+    );
+    for (const { host, command } of steps) {
       const address = `127.0.0.1:${ports[Number(host.at(-1)) - 1]}`;
       const local = hosts
         .localCommand(command.replace('etcd://host1,host2,host3', etcd?.uri ?? ''), address)

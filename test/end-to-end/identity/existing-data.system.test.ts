@@ -423,8 +423,14 @@ async function followManual(mirror: InProcessMirror, heading: string): Promise<v
   const [, chapter = ''] = readDocument('docs/existing-data.md').split(`# ${heading}\n`);
   const [steps = []] = examplesOf(chapter);
   for (const { command } of steps) {
-    const line = command.replace(/ +#.*/, '').replace(' data', ' m').replaceAll('/dev/', '');
+    const line = command
+      .replace(/ +#.*/, '')
+      .replace(' data', ' m')
+      .replaceAll('disk/by-id/DISK-', 'sd')
+      .replaceAll('/dev/', '');
     const [, verb = '', ...words] = line.split(' ');
+    // The reader confirms these at a prompt.
+    if (/--source|leg remove/.test(line)) words.push('--yes');
     if (verb !== 'activate') await mirror.do(verb, ...words);
     else await mirror.activate(...words.filter((word) => word === '--read-write'));
   }
