@@ -58,13 +58,13 @@ export const CONTRADICTIONS: readonly Contradiction[] = [
 /** `show` prints the state file in its current version, which has all keys of the earlier ones. */
 const STATE_FILE_VERSION = /: \.(sidecar|stateFile)\.schema=/;
 
-/** The mirror starts without that leg, instead of asking to overwrite it. See docs/upgrading.md. */
+/** The mirror starts without that leg, instead of asking to overwrite it. See CHANGELOG.md. */
 const CORRECTED = /^next activation, another file as a leg: activate m --detach: exit=64$/;
 
 /** The release lacked this flag. */
 const ADDED_FLAG = /^settings: set m --reset --yes: (exit=64|\.error\.code=USAGE)$/;
 
-/** This `fault` is a sentence, which now names the damaged bytes. See docs/upgrading.md. */
+/** This `fault` is a sentence, which now names the damaged bytes. See CHANGELOG.md. */
 const LOCATED = /^backups, damaged: JSON of backup: \.backups\[\]\.fault=/;
 
 /** Damage that was repaired fails this until it is acknowledged. See CHANGELOG.md. */

@@ -1,8 +1,8 @@
 /** What mirrorctl refuses, or warns about: as the manual lists it, and as a command reports it. */
-import { readFileSync } from 'node:fs';
-import path from 'node:path';
+
 import { expect } from 'vitest';
 import type { Ran } from '../end-to-end/support/scratch-mirror.ts';
+import { REFUSALS } from './refusals.ts';
 
 export interface Limit {
   /** The name of a scenario. */
@@ -12,15 +12,10 @@ export interface Limit {
   readonly answer: string;
 }
 
-const MANUAL = readFileSync(path.join(import.meta.dirname, '../../docs/limits.md'), 'utf8');
-
-/** One for each command in the first column of each row. */
-export const LIMITS: readonly Limit[] = MANUAL.split('\n')
-  .filter((line) => line.startsWith('| `'))
-  .flatMap((line) => {
-    const [, commands = '', when = '', answer = ''] = line.replaceAll('`', '').split(/ ?\| /);
-    return commands.split(', ').map((command) => ({ command, when, answer }));
-  });
+/** One for each command of each refusal. */
+export const LIMITS: readonly Limit[] = REFUSALS.flatMap(([commands, when, answer]) =>
+  commands.map((command) => ({ command, when, answer })),
+);
 
 /** Ends a scenario at the command that met a limit. */
 export class LimitMet extends Error {

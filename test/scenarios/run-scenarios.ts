@@ -1,6 +1,6 @@
 /**
  * Declares a test for each scenario in each of its combinations. It passes if the scenario runs to its
- * end, or meets exactly the limit that docs/limits.md lists for it. In both cases the data must be
+ * end, or meets exactly the limit that refusals.ts lists for it. In both cases the data must be
  * intact.
  *
  * The scenarios of a combination use one mirror, one after the other, because starting daemons and
@@ -76,7 +76,7 @@ async function play(scenario: Scenario, scene: Scene, setting: Setting): Promise
     if (!isOwn) throw error;
     met = error;
   }
-  const where = `docs/limits.md, for ${met?.message ?? name}\n`;
+  const where = `refusals.ts, for ${met?.message ?? name}\n`;
   expect(met?.answer ?? null, where).toBe(listedAnswer(name, setting));
   if (listedAnswer('create', setting) === null) await scene.verify();
   // The end of the test would also do it, but ignore a failure.

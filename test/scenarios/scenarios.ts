@@ -16,7 +16,7 @@ import type { Scene } from './scene.ts';
 import { REGION, REGIONS } from './scene.ts';
 
 export interface Scenario {
-  /** If the scenario can meet a limit: the command and flags, as docs/limits.md names them. */
+  /** If the scenario can meet a limit: the command and flags, as refusals.ts names them. */
   readonly name: string;
   /** The settings in which it means something, such as `remote legs, active`; default: all. */
   readonly only?: string;

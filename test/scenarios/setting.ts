@@ -1,4 +1,4 @@
-/** The combinations in which each scenario runs, in the words of the table in docs/limits.md. */
+/** The combinations in which each scenario runs, in the words of the table in refusals.ts. */
 
 export const LOGS = ['disk log', 'core log', 'etcd'] as const;
 const LEGS = ['local legs', 'remote legs'] as const;

@@ -42,7 +42,7 @@ export function formatMetrics(listed: readonly Listed[]): string {
   return [...listMetrics(listed).flatMap(metricLines), '# EOF', ''].join('\n');
 }
 
-/** Also those without samples. `npm run docs` writes them into docs/metrics.md. */
+/** Also those without samples. `npm run docs` writes them into docs/output.md. */
 export function listMetrics(listed: readonly Listed[]): Metric[] {
   const mirrors = listed.flatMap((one) => ('status' in one ? [one.status] : []));
   const healthy: Metric = {

@@ -1,6 +1,6 @@
 /**
  * Finds flags and settings that mean nothing for a kind of log or leg, or beside another one. They are
- * not refused, so that one script serves all mirrors. docs/limits.md lists them.
+ * not refused, so that one script serves all mirrors. docs/errors.md lists them.
  */
 
 import type { MirrorDefinition } from '../definition.ts';

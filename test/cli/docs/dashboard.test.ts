@@ -9,18 +9,13 @@ import {
   LATELY_COLOUR,
 } from '../../../src/tui/map/cell-styles.ts';
 import { APPEARANCE_LABELS } from '../../../src/tui/panels/region-detail.ts';
-import { KEY_COMMANDS, OVERVIEW_COMMANDS } from '../../../src/tui/terminal/key-commands.ts';
 import { REGION_APPEARANCES } from '../../../src/tui/watch/region-states.ts';
+import { withKeys } from './dashboard-keys.ts';
 
 const PAGE = readFileSync(new URL('../../../docs/dashboard.md', import.meta.url), 'utf8');
 
-test('the page lists each key of the dashboard with its help, and no other', () => {
-  const rows = [...KEY_COMMANDS, ...OVERVIEW_COMMANDS].map(({ keys, help }) => {
-    const names = keys.map((key) => `\`${key === ' ' ? 'space' : key}\``);
-    return `| ${names.join(' ')} | ${help} |`;
-  });
-  const withoutForm = PAGE.replace(/^### In a form$[^#]*/m, '');
-  expect(withoutForm.match(/^\| `.*/gm)?.toSorted()).toEqual(rows.toSorted());
+test('the page lists each key of the dashboard (otherwise: npm run docs)', () => {
+  expect(PAGE).toBe(withKeys(PAGE));
 });
 
 test('the page explains each color of the map, with its letter', () => {

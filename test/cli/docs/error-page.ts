@@ -5,6 +5,8 @@ import {
   type ExitCode,
   type MirrorErrorCode,
 } from '../../../src/core/errors.ts';
+import { REFUSALS } from '../../scenarios/refusals.ts';
+import { formatNames, formatTable } from './table.ts';
 
 export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   [EXIT.ok]: 'success',
@@ -127,12 +129,21 @@ export function formatErrorPage(): string {
   const errors = Object.entries(ERROR_MEANINGS).map(
     ([code, text]) => `| \`${code}\` | ${EXIT_CODE_OF[code as MirrorErrorCode]} | ${text} |`,
   );
+  const refusals = REFUSALS.map(([commands, when, answer, advice]) => [
+    formatNames(commands),
+    when,
+    answer === 'warning' ? answer : formatNames([answer]),
+    advice,
+  ]);
   const blocks = [
     HEAD,
     '## Exit codes',
     ['| exit code | meaning |', '| - | - |', ...exits].join('\n'),
     '## Error codes',
     ['| error code | exit code | meaning |', '| - | - | - |', ...errors].join('\n'),
+    '## What works with which mirror',
+    'A refusal changes nothing. After a warning, the command continues without the option.',
+    formatTable([['command', 'when', 'answer', 'why, and what to do'], ...refusals]),
   ];
   return `${blocks.join('\n\n')}\n`;
 }

@@ -12,7 +12,7 @@ import { checkArguments, parseArguments } from '../../../src/cli/args/parse-argu
 import { COMMANDS } from '../../../src/cli/command-table.ts';
 import { findCommand } from '../../../src/cli/main.ts';
 import { formatUsage } from '../../../src/cli/output/help-text.ts';
-import { FORMATS } from '../../../src/core/format-versions.ts';
+
 import { examplesOf, PAGES, ROOT, readDocument } from './documents.ts';
 import { withSettingsTable } from './settings-page.ts';
 
@@ -144,9 +144,9 @@ test('the architecture links to the decisions of each folder', () => {
   expect(DECISIONS.filter((name) => !architecture.includes(`](${name})`))).toEqual([]);
 });
 
-test('each link of docs/idea.md into the code names a definition or a test of that file', () => {
-  const text = readDocument('docs/idea.md').replaceAll(/\s+/g, ' ');
-  const links = [...text.matchAll(/\[([^\]]+)\]\(\.\.\/([^)]+\.ts)\)/g)];
+test('each link of CONTRIBUTING.md into the code names a definition or a test of that file', () => {
+  const text = readDocument('CONTRIBUTING.md').replaceAll(/\s+/g, ' ');
+  const links = [...text.matchAll(/\[([^\]]+)\]\(([^)]+\.ts)\)/g)];
   const outdated = links.filter(([, label = '', file = '']) => {
     const code = readDocument(file);
     if (file.endsWith('.test.ts')) return !code.includes(`test('${label}`);
@@ -173,10 +173,4 @@ test('the guide leaves etcd to the pages on several machines', () => {
 test('docs/settings.md has each setting with its default (otherwise: npm run docs)', () => {
   const page = readDocument('docs/settings.md');
   expect(page).toBe(withSettingsTable(page));
-});
-
-test('docs/upgrading.md has the current version of each format', () => {
-  const table = readDocument('docs/upgrading.md').replaceAll('`', '');
-  const schemas = Object.values(FORMATS).map(({ schema }) => schema);
-  expect(schemas.filter((schema) => !table.includes(`| ${schema}`))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Runs each command of docs/idea.md, and checks what the page says of its result. */
+/** Runs the commands on the region rules in CONTRIBUTING.md, and checks what it says of them. */
 import { execa } from 'execa';
 import { expect, test, vi } from 'vitest';
 import { missing, testUnless } from '../../io/scratch-devices.ts';
@@ -24,8 +24,10 @@ function numbersAfter(label: string, output: string): number[] {
   return (row.match(/[\d.]+|NaN|Infinity/g) ?? []).map(Number);
 }
 
-test('the page shows no other commands than these', () => {
-  const steps = examplesOf(readDocument('docs/idea.md')).flat();
+test('the section shows no other commands than these', () => {
+  const sections = readDocument('CONTRIBUTING.md').split(/^## /m);
+  const section = sections.find((text) => text.startsWith('The region rules in the code')) ?? '';
+  const steps = examplesOf(section).flat();
   expect(steps.map(({ command }) => command)).toEqual([RULES, COST]);
 });
 

@@ -1,22 +1,23 @@
-/** Compares docs/log-format.md with the program, and with a log that a kernel has written. */
+/** Compares docs/forensics.md with the program, and with a log that a kernel has written. */
 import fs from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { LogBench } from '../log-bench.ts';
 import { readDocument } from './documents.ts';
 import { withFindings } from './log-format.ts';
 
-const PAGE = readDocument('docs/log-format.md');
+const PAGE = readDocument('docs/forensics.md');
 
-test('docs/log-format.md lists each finding (otherwise: npm run docs)', () => {
+test('docs/forensics.md lists each finding (otherwise: npm run docs)', () => {
   expect(PAGE).toBe(withFindings(PAGE));
 });
 
-test('the examples of docs/log-format.md print what the page shows', async () => {
+test('the examples of docs/forensics.md print what the page shows', async () => {
   const bench = new LogBench();
   onTestFinished(() => bench.remove());
   fs.renameSync(bench.kernelLog('dirty-inflight-crash'), bench.at('m0.log'));
   // The comments of the hex dump look like the prompt of root, so `examplesOf` would split it.
-  const steps = [...PAGE.matchAll(/^\$ (.*)\n([^`]*)^```$/gm)];
+  const [, chapter = ''] = PAGE.split('## The log, byte by byte');
+  const steps = [...chapter.matchAll(/^\$ (.*)\n([^`]*)^```$/gm)];
   expect(steps).toHaveLength(3);
   for (const [, command = '', output] of steps) {
     expect((await bench.run(...command.split(' ').slice(1))).out, command).toBe(output);

@@ -1,4 +1,4 @@
-/** Generates the tables of findings in docs/log-format.md. The text before them is written by hand. */
+/** Generates the tables of findings in docs/forensics.md. The text before them is written by hand. */
 import { FINDING_GROUPS } from '../../../src/forensics/log/finding-table.ts';
 
 const MARK =

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
-import { EVENT_NAMES } from '../../../src/schema/event.ts';
+
 import { ScratchMirror } from '../../end-to-end/support/scratch-mirror.ts';
 import { missing, testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
@@ -34,19 +34,11 @@ async function createMirror(secondLeg: string) {
 
 const ACTIVATE = 'mirrorctl activate m0 --detach';
 
-test('docs/events.md explains each event', () => {
-  const [, table = ''] = readDocument('docs/events.md').split('## All events');
-  const names = [...table.matchAll(/^\| (`.*?`) \|/gm)].flatMap(([, cell = '']) =>
-    cell.split(', '),
-  );
-  expect(names.toSorted()).toEqual(EVENT_NAMES.map((name) => `\`${name}\``).toSorted());
-});
-
 test.each([
   ['By mail', recipe('By mail')],
   [
     'The first ten minutes',
-    recipe('The first ten minutes').filter((line) => /set|--test/.test(line)),
+    recipe('The first ten minutes', 'docs/guide.md').filter((line) => /set|--test/.test(line)),
   ],
 ])('%s: the mail names a leg, whatever its name', async (_, lines) => {
   const { run, at } = await createMirror(ODD_NAME);
@@ -97,7 +89,8 @@ testUnless(missing('jq') ?? missing('curl'))(
 
 test('the lines for cron and Prometheus work', async () => {
   const { run, at } = await createMirror('b.img');
-  const lines = [...readDocument('docs/operating.md').matchAll(/^(?:@reboot|\*\/5[ *]+) (.*)/gm)];
+  const pages = readDocument('docs/operating.md') + readDocument('docs/install.md');
+  const lines = [...pages.matchAll(/^(?:@reboot|\*\/5[ *]+) (.*)/gm)];
   const [alert = '', boot = ''] = lines.map(([, command]) => command);
   const { stdout } = await run([
     `${boot} >/dev/null`,

@@ -31,7 +31,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
   'state-file-unwritable': {
     remedy:
-      'Make the state directory writable, or free space there. See [a broken system disk](operating.md#a-broken-system-disk).',
+      'Make the state directory writable, or free space there. See [a broken system disk](failures.md#a-broken-system-disk).',
   },
   'state-file-unreadable': {
     remedy:
@@ -57,7 +57,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'legs-full': { remedy: 'Free space, then run `mirrorctl recovery resume m0`.' },
   'bytes-unreadable': {
     remedy:
-      'Bring back an offline or failed leg, or write the bytes from a backup and run a check. `mirrorctl recovery skip m0` [gives them up](failures.md#unreadable-bytes), or with `--from` takes them from a leg that is behind.',
+      'Bring back an offline or failed leg, or write the bytes from a backup and run a check. `mirrorctl recovery skip m0` [gives them up](repairing.md#bad-sectors), or with `--from` takes them from a leg that is behind.',
   },
   'legs-deleted': {
     remedy:
@@ -103,7 +103,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
   'clock-wrong': {
     remedy:
-      'Set the clock. If it is right, and [was ahead before](operating.md#a-wrong-clock), the schedules go on after a day.',
+      'Set the clock. If it is right, and [was ahead before](failures.md#a-wrong-clock), the schedules go on after a day.',
   },
   'check-overdue': {
     remedy: 'Run `mirrorctl check m0`, and choose hours in which the machine is on.',
@@ -130,7 +130,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
   'legs-uncompared': {
     remedy:
-      'Activate the mirror, and [wait for the comparison](new-system.md). If it was stopped, run `mirrorctl check m0`.',
+      'Activate the mirror, and [wait for the comparison](existing-data.md#move-the-disks-to-a-new-system). If it was stopped, run `mirrorctl check m0`.',
   },
   'out-of-sync': {
     says: ['Recovery is paused'],
@@ -166,7 +166,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   },
   'etcd-almost-full': {
     remedy:
-      'Run the commands that `mirrorctl status m0` names, and check [the compaction](etcd.md#a-full-database).',
+      'Run the commands that `mirrorctl status m0` names, and check [the compaction](shared-log.md#a-full-database).',
   },
   'no-standby': {
     remedy:

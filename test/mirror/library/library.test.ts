@@ -44,12 +44,12 @@ test('the package exports these values, and docs/api.md names each method', asyn
   expect(methods.filter((method) => !page.includes(`| \`${method}(`))).toEqual([]);
 });
 
-test('docs/api.md names each key of the documents that the library returns', async () => {
+test('docs/output.md names each key of the documents that the library returns', async () => {
   const { mirror } = await scratchMirror();
   const status = await mirror.status();
   const plan = await mirror.change({ change: 'setReads', readPolicy: 'primary' });
   const keys = [status, ...status.legs, plan, await mirror.readLog()].flatMap(Object.keys);
-  const page = readDocument('docs/api.md');
+  const page = readDocument('docs/output.md');
   expect(keys.filter((key) => !page.includes(`\`${key}\``))).toEqual([]);
 });
 

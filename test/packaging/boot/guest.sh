@@ -26,5 +26,5 @@ status_is() { mirrorctl status "$1" --json | jq --exit-status ".mirrors[0] | $2"
 
 # Prints the commands of that section of the manual.
 first_ten_minutes() {
-  sed -n '/^## The first ten minutes/,/^## Alerts/s/^# //p' /opt/test/operating.md
+  sed -n '/^## The first ten minutes/,/^## /s/^# //p' /opt/test/guide.md
 }

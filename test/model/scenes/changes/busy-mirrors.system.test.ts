@@ -31,7 +31,7 @@ const OFFSETS = [0, SIZE_BYTES / 2, FAR];
 interface Kind {
   readonly legCount: number;
   readonly flags: readonly string[];
-  /** The states and changes that it does not have (docs/limits.md). */
+  /** The states and changes that it does not have (docs/errors.md). */
   readonly lacks: readonly string[];
 }
 
@@ -262,7 +262,7 @@ const ENDS_BACKUP = ['grow', 'shrink', 'turn backups off'];
 plantSmallPages();
 beforeEach(bootNewMachine);
 
-/** Null: the change is made. The refusals that depend on the log alone are in docs/limits.md. */
+/** Null: the change is made. The refusals that depend on the log alone are in docs/errors.md. */
 function refusalOf(state: string, change: string): string | null {
   const needsLeg1 = ['remove the primary', 'fail the primary', 'change the primary'];
   if (change === 'convert the log') return 'MIRROR_ACTIVE';

@@ -1,0 +1,168 @@
+/** The keys of the JSON documents. library.test.ts compares them with what the program returns. */
+import type { Row } from './table.ts';
+
+interface KeyTable {
+  readonly heading: string;
+  /** Wrapped as the formatter of the documents wraps it. */
+  readonly introduction: string;
+  /** The first one is the head. */
+  readonly rows: readonly Row[];
+}
+
+export const KEY_TABLES: readonly KeyTable[] = [
+  {
+    heading: 'Documents of commands',
+    introduction: 'Only the keys that need an explanation are listed.',
+    rows: [
+      ['command', 'keys'],
+      [
+        '`status`',
+        '`mirrors` has a [status](api.md#status) each; `invalid` names those that cannot be read',
+      ],
+      ['`events --test`', '`hooks[].failure` is `null` if the hook worked'],
+      ['`activate`', '`serving`, in one line for each NBD URI'],
+      [
+        '`leg …`, `resize`, `log reattach`',
+        '[`plan`](output.md#plan-of-a-change); `secondsAtLeast` is the time of the copy; `attached.hasGrown` says whether the device has followed',
+      ],
+      ['`move`', '`moves` is false if the mirror is there already'],
+      [
+        '`cluster status`',
+        '`etcdSurvives`, `dataSurvives` and `serviceSurvives` count the machines that may fail; a negative number means not available now',
+      ],
+      [
+        '`regions`, `why`',
+        '[`state`](api.md#region-states); `from` is `engine` or `log`; `holders` and `missing` are legs',
+      ],
+      [
+        '`check`',
+        '`first`, `next` and `end` are regions; `differing` is first, count, first, …; `completedAt` is the time of the last complete check',
+      ],
+      [
+        '`backup create`',
+        '`since` is the previous backup; only a real run has `backup`, `file`, `readBytes`, `storedBytes`, `seconds`, `backups` (their number), `findings`, `warnings` and `notes` (what was not frozen)',
+      ],
+      [
+        '`backup verify`',
+        '`fault` is `null` for an intact backup; `damage` lists its ranges, and `flaw` concerns its own file',
+      ],
+      ['`backup rollback`', '`savedAs` is the backup that was made first'],
+      [
+        '`log verify`',
+        'each of `findings` has `id`, `severity`, `confidence`, `region`, `regionCount`, `bytes`, `evidence`, `kernel` and `message`',
+      ],
+      [
+        '`--progress json`, on stderr',
+        '`job`, `subject`, `doneBytes`, `totalBytes`, `bytesPerSecond`, `etaSeconds`',
+      ],
+    ],
+  },
+  {
+    heading: 'Keys of a status',
+    introduction:
+      'The type `MirrorStatus` in `dist/types` explains each of these keys, and [Status](api.md#status)\nsays how to read them.',
+    rows: [
+      ['subject', 'keys'],
+      [
+        'the daemon',
+        '`name`, `active`, `pid`, `activity`, [`shouldBeActive`](operating.md#alerts-without-a-daemon), `service`, [`waiting`](shared-log.md#a-standby), `io`',
+      ],
+      [
+        'health',
+        '`health`, `verdict`, [`problems`](runbook.md), `unknownProblems`, `attention`, `advice`, [`risks`](runbook.md#still-ok), `incidents`, `recordErrors`, `hooks`, `undeliveredAlerts`, `unknown`',
+      ],
+      [
+        'regions',
+        '`sizeBytes`, `regionSizeBytes`, `regionCount`, `inSyncRegions` (with the dirty ones), `dirtyRegions`, `recoveringRegions`, [`keptRegions`](settings.md#keep-busy-extents-marked), `keptRanges` (their extents), `recoverableRegions`, [`trimRegions`](legs.md#trim-and-discards)',
+      ],
+      [
+        'damage',
+        '`mismatchedRegions`, `uncomparedRegions`, `unreadableRanges`, `lostRanges` (given up), `healedRanges`, `checksums`',
+      ],
+      ['storage', '`legs`, `log`, `etcd`, `spares`, `takeover` (by a spare)'],
+      ['jobs', '`recovery`, `check`, `checkSchedule`, `backup`'],
+      ['users', '`exports`, `clients`, `attached`, `nodes`, `standbys`'],
+      [
+        'each leg',
+        '`index`, `path`, `offsetBytes`, `disk` (`model`, `serial`, `isSerialShared`, `isPathTaken`), `primary`, `joining`, `works`, `fault`, `data`, `state`, `letter` (as in `dmsetup status`), `cause`, `outOfSyncRegions`, `unconfirmedRegions`, `usesOld`, `slow`, `slowReadMs`, `connection`',
+      ],
+      [
+        'its errors',
+        '`readErrors`, `writeErrors`, `syncErrors`, `flushErrors` (since the activation), `checksumErrors` (until `acknowledge`), `damagedRanges`, `damage`, `healingStopped`',
+      ],
+    ],
+  },
+  {
+    heading: 'Damaged blocks',
+    introduction:
+      '`damage` in the document of `check` lists up to 4,096 ranges, and is absent if there are none.\n`tally.outdated`, and `check.outdatedRegions` in the status, count the regions with `outdated`\nblocks. Both are absent if there are none.',
+    rows: [
+      ['key', 'meaning'],
+      ['`offset`, `length`, `repaired`', 'the bytes, and whether they were rewritten'],
+      ['`legs`, `rightLegs`', 'indices of the legs with wrong and with right data'],
+      [
+        '`basis`',
+        '`checksum`; `disputed`: the wrong legs are equal; `vote`; `outdated`: the checksum was discarded',
+      ],
+    ],
+  },
+  {
+    heading: 'Owners of bytes',
+    introduction:
+      'In the documents of `check`, `why` and `recovery skip`, `owners` lists ranges of bytes with\n`offset`, `length` and their own `owners`. `ownerNotes` are sentences on what is missing or may be\noutdated.',
+    rows: [
+      ['key of an owner', 'meaning'],
+      [
+        '`partition`, `partitionName`',
+        'its number, and its name in a GPT; `null` outside partitions',
+      ],
+      [
+        '`content`',
+        'what the partition or the mirror holds, as `blkid` names it: `ext4`, `crypto_LUKS`, …',
+      ],
+      [
+        '`kind`',
+        '`file`, `directory`, `journal`, `metadata`, `free`, `unclaimed` (neither free nor of an inode), `partition-table`, `unpartitioned` or `unknown`',
+      ],
+      ['`detail`', 'which metadata, such as `inode table`'],
+      ['`inode`, `paths`', 'one path for each hard link; none if no name was found'],
+    ],
+  },
+  {
+    heading: 'Plan of a change',
+    introduction: 'The type `ChangePlan` describes these keys.',
+    rows: [
+      ['keys', 'meaning'],
+      ['`legs`, `primary`, `readPolicy`, `sizeBytes`, `regionCount`', 'the mirror afterwards'],
+      ['`copyRegions`, `copyBytes`, `sourcePath`, `reason`', 'the copy'],
+      ['`loss`', 'the data that is lost'],
+      ['`lengthens`', 'the files that grow'],
+      ['`isFormerLeg`', 'an added leg holds only old data of this mirror'],
+      ['`isCompleteCopy`', 'a leg that goes offline or is removed has missed no write'],
+    ],
+  },
+  {
+    heading: 'Dump of a log',
+    introduction: 'The type `LogDump` describes these keys.',
+    rows: [
+      ['subject', 'keys'],
+      ['header', '`schema`, `path`, `magicOk`, `looksLike`, `version`, `headerState`'],
+      [
+        'regions',
+        '`regionCount`, `cleanRegions`, `dirtyRegions`, `keptRegions` (among the dirty ones), `missingRegions`, `dirtyRuns`',
+      ],
+      [
+        'sizes',
+        '`mirrorSizeBytes`, `regionSizeBytes`, `factsFrom`, `regionSizeInferred`, `regionSizeCandidates`',
+      ],
+      [
+        '[forecast](forensics.md#after-a-crash)',
+        '`kernelOnResume`, `mirrorctlOnResume`, `crashResyncBytes`, `lastSession`, `lastAliveAt`',
+      ],
+      [
+        'for `log restore`',
+        '`headerHex`, `regionCountFound`, `imageBytes`, `blockBytes`, `excerptBytes`, `otherBytes`',
+      ],
+    ],
+  },
+];

@@ -1,0 +1,193 @@
+/**
+ * The commands that mirrorctl refuses, or only warns about, with some kinds of mirrors. The
+ * scenarios compare this table with the program, and `npm run docs` writes it into docs/errors.md.
+ */
+
+/** `when` has the words of setting.ts, and `answer` is an error code or `warning`. */
+type Refusal = readonly [commands: readonly string[], when: string, answer: string, advice: string];
+
+export const REFUSALS: readonly Refusal[] = [
+  [['create'], 'etcd, local legs', 'LEG_UNGUARDED', 'only `leg serve --log` can cut off a machine'],
+  [
+    ['create --accept-log', 'create --init-log'],
+    'core log or etcd',
+    'USAGE',
+    'there is no log from before',
+  ],
+  [
+    ['create --keep-log', 'create --on-log-failure'],
+    'core log or etcd',
+    'warning',
+    'a core log cannot fail; while etcd does not answer, requests wait',
+  ],
+  [
+    ['create --checksums', 'set checksums'],
+    'etcd',
+    'USAGE',
+    'the checksums are a file of one machine; three legs can [vote](repairing.md#without-checksums-a-vote)',
+  ],
+  [
+    ['create --from-image'],
+    'remote legs',
+    'USAGE',
+    '`qemu-img` needs a local leg; let it write to the active mirror instead',
+  ],
+  [
+    ['backup create'],
+    'inactive',
+    'ENGINE_UNREACHABLE',
+    '`activate` it first, with etcd [here and without `--shared`](cluster.md#backups)',
+  ],
+  [
+    ['import --lvm', 'import --lv', 'import --read-write'],
+    'etcd',
+    'warning',
+    'the definition in etcd is used as it is',
+  ],
+  [
+    ['convert --log other.log'],
+    'disk log or core log, inactive',
+    'USAGE',
+    'the log moves only [into etcd or out of it](shared-log.md#move-the-log-into-etcd-and-back)',
+  ],
+  [['activate', 'convert', 'remove'], 'active', 'MIRROR_ACTIVE', '`deactivate` it first'],
+  [
+    [
+      'activate --standby',
+      'activate --take-over',
+      'activate --shared',
+      'set join',
+      'set run',
+      'move',
+    ],
+    'disk log or core log',
+    'USAGE',
+    'other machines need [a log in etcd](cluster.md); likewise `activate --join` and `attach --follow`',
+  ],
+  [
+    ['activate --lease'],
+    'disk log or core log',
+    'warning',
+    'only [a log in etcd](shared-log.md#a-faster-failover) has leases',
+  ],
+  [
+    ['activate --init-log'],
+    'core log or etcd',
+    'warning',
+    'a core log is always new; with etcd, `--source LEG` copies all regions',
+  ],
+  [
+    ['activate --accept-log', 'activate --degraded yes'],
+    'etcd',
+    'warning',
+    'without a complete leg, use `--source LEG`',
+  ],
+  [
+    ['activate --inject log'],
+    'core log or etcd',
+    'warning',
+    'only a disk log has faults to inject',
+  ],
+  [['activate --direct'], 'remote legs', 'warning', 'give it to `leg serve` instead'],
+  [
+    ['activate --tls-psk'],
+    'always',
+    'warning',
+    'without `--listen tcp:…` nothing is encrypted; likewise `--tls-certificates`',
+  ],
+  [['set name'], 'disk log or core log, active', 'MIRROR_ACTIVE', '`deactivate` it first'],
+  [['set name'], 'etcd', 'USAGE', 'other machines know it by its name'],
+  [['move'], 'etcd, inactive', 'ENGINE_UNREACHABLE', '`activate` it where you want it'],
+  [['create --read-policy', 'set read-policy'], 'etcd', 'warning', 'only the primary is read'],
+  [
+    ['set keep-marked', 'remove --keep-log'],
+    'core log',
+    'warning',
+    'a core log is not stored, so its marks cost nothing',
+  ],
+  [
+    [
+      'deactivate',
+      'wait',
+      'recovery pause',
+      'recovery resume',
+      'recovery throttle',
+      'recovery skip',
+      'log dump --live',
+      'check --no-wait',
+      'check --pause',
+      'check --resume',
+      'check --stop',
+    ],
+    'inactive',
+    'ENGINE_UNREACHABLE',
+    'they address the daemon; `activate` it, or repeat a paused `check`',
+  ],
+  [
+    ['regions', 'why'],
+    'core log, inactive',
+    'ENGINE_UNREACHABLE',
+    'the log exists only in the daemon; `activate` it first',
+  ],
+  [['leg set --prefer'], 'etcd', 'USAGE', 'only the primary is read; use `leg set --primary`'],
+  [['table --dmsetup'], 'remote legs', 'USAGE', 'dm-mirror needs local legs'],
+  [['table --dmsetup'], 'local legs, active', 'MIRROR_ACTIVE', '`deactivate` it first'],
+  [
+    ['resize --grow-legs'],
+    'remote legs',
+    'LEG_TOO_SMALL',
+    '[extend each leg](remote-legs.md#enlarge-a-remote-leg) on its host',
+  ],
+  [['resize --yes'], 'etcd, active', 'MIRROR_BUSY', 'to shrink it, deactivate it on all machines'],
+  [
+    ['check', 'check --repair', 'check --regions', 'check --list'],
+    'etcd, inactive',
+    'ENGINE_UNREACHABLE',
+    'the legs admit only machines that have activated the mirror',
+  ],
+  [
+    ['check --list --repair'],
+    'always',
+    'USAGE',
+    '`--list` prints the last report, and repairs nothing',
+  ],
+  [
+    ['check --list --regions'],
+    'always',
+    'warning',
+    'it prints the whole last report; likewise `--throttle`, `--restart` and `--no-wait`',
+  ],
+  [['log dump'], 'core log', 'LOG_NOT_FOUND', 'use `log dump --live NAME`'],
+  [['log dump'], 'etcd, active', 'LOG_NOT_FOUND', 'use `log dump --live NAME`'],
+  [
+    ['log explain', 'log verify', 'log verify --legs', 'log edit', 'log repair'],
+    'core log or etcd',
+    'LOG_NOT_FOUND',
+    'the log is no file; use `log dump --live NAME` or `regions`',
+  ],
+  [
+    ['log verify --legs'],
+    'disk log, active',
+    'LEG_LOCKED',
+    'the daemon has locked the legs; use `check`',
+  ],
+  [
+    ['log edit', 'log repair', 'log restore'],
+    'disk log, active',
+    'LOG_LOCKED',
+    '`deactivate` it first',
+  ],
+  [
+    ['log reattach'],
+    'disk log or core log, inactive',
+    'ENGINE_UNREACHABLE',
+    'each activation writes the log again',
+  ],
+  [
+    ['log reattach'],
+    'core log or etcd, active',
+    'USAGE',
+    'a core log cannot fail; the daemon reconnects to etcd by itself',
+  ],
+  [['log reattach'], 'etcd, inactive', 'USAGE', 'likewise'],
+];
