@@ -20,7 +20,7 @@ import { isSameLeg } from '../schema/definition.ts';
 import type { StateFile } from '../schema/recorded-state.ts';
 import type { LegFacts } from './leg.ts';
 import { openLeg } from './local-or-remote.ts';
-import { failedDiskError } from './remote/ask-server.ts';
+import { failedDiskError, IS_DRAINING } from './remote/ask-server.ts';
 
 type Legs = Pick<MirrorDefinition, 'legs' | 'sizeBytes'>;
 
@@ -119,6 +119,7 @@ export function faultsIn({ legs, sizeBytes }: Legs, examined: ExaminedLegs): (Le
       };
     }
     if (leg instanceof MirrorError) return faultOf(leg);
+    if (leg.isDraining) return { code: 'unreachable', text: IS_DRAINING };
     const end = offsetBytes + sizeBytes;
     if (leg.sizeBytes >= end) return null;
     return { code: 'too-small', text: `is too small: ${leg.sizeBytes} bytes, ${end} required` };

@@ -23,6 +23,8 @@ export interface LegFacts {
   readonly found: FoundLeg | null;
   /** The client that its server admits at present; null: none. */
   readonly client: string | null;
+  /** See `LegReport`. */
+  readonly isDraining?: boolean;
   /** Null unless `leg serve` serves it. See `LegReport`. */
   readonly server: { readonly data: string; readonly readError: string | null } | null;
   /** Null unless its server asks etcd who may use it. See `LegReport`. */

@@ -92,6 +92,8 @@ const legReport = object({
   data: text,
   /** The process that uses the leg; null: none. */
   owner: nullable(text),
+  /** That process is a mirror that has left, and only its last requests are still in flight. */
+  isDraining: withDefault(flag, false),
   /** Its identifier in a shared log; null: the leg was served without `--log`. */
   id: withDefault(nullable(text), null),
   /** The mirror in etcd that has used the leg last; null: none. */
@@ -125,6 +127,10 @@ const legReport = object({
   readError: withDefault(nullable(text), null),
 });
 export type LegReport = ValueOf<typeof legReport>;
+
+/** Continues `leg URI …` while `isDraining`. */
+export const IS_DRAINING =
+  'hangs: the disk of its server has not answered the last requests of an earlier activation';
 
 export interface ServerAnswer {
   readonly sizeBytes: number;

@@ -7,7 +7,8 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
-import { expected } from '../../core/errors.ts';
+import { retry } from '../../core/advice.ts';
+import { aboutLeg, expected, MirrorError } from '../../core/errors.ts';
 import { byteCount, SECTOR_BYTES } from '../../core/units.ts';
 import {
   type FoundLeg,
@@ -27,6 +28,7 @@ import type { DataLayout } from '../sources/data-layout.ts';
 import {
   copySamples,
   flushRemoteLeg,
+  IS_DRAINING,
   type LegReport,
   readRemoteLayouts,
   readRemoteLeg,
@@ -136,6 +138,7 @@ export async function examineRemoteLeg(
     },
     isOnOtherMachine: report?.bootId ? report.bootId !== readBootId() : false,
     client: report?.owner ?? null,
+    isDraining: report?.isDraining === true,
     server: report && { data: report.data, readError: report.readError },
     guard: report?.id
       ? { id: report.id, mirror: report.mirror, isNew: report.isNew, seen: report.seen }
@@ -183,7 +186,8 @@ export async function askForAdmission(request: DeviceRequest): Promise<Admission
     ...AWAIT_RELEASE,
     until: (read) => userOf(read.report) === OWNER,
   });
-  if (userOf(report) !== OWNER) throw lockedError(request, userOf(report));
+  if (userOf(report) !== OWNER)
+    throw report?.isDraining ? drainingError(request) : lockedError(request, userOf(report));
   if (request.offsetBytes + (request.lengthBytes ?? 1) > sizeBytes) {
     throw tooSmallError(request, sizeBytes);
   }
@@ -196,6 +200,17 @@ export async function askForAdmission(request: DeviceRequest): Promise<Admission
     wasWritten: report !== null && isWrittenByOthers(report.found),
     arrival: { connection: report?.found.connection, absence: report?.found.absence },
   };
+}
+
+/** It names no holder, because nobody can write to the leg any more (store/files/leave-out-legs.ts). */
+function drainingError({ path }: DeviceRequest): MirrorError {
+  const hint = [retry('check that disk, and wait until it has answered')];
+  return new MirrorError(
+    'LEG_LOCKED',
+    aboutLeg(path, IS_DRAINING),
+    { path, isDraining: true },
+    hint,
+  );
 }
 
 export function remoteDevice(uri: string, admission: Admission): OpenDevice {

@@ -94,6 +94,15 @@ export class LegExports implements ExportSet {
     return client?.owner ?? null;
   }
 
+  /** The mirror that has used the data is gone, but some of its requests have not ended. */
+  get isDraining(): boolean {
+    // With a guard, other machines may use the leg meanwhile.
+    const clients = this.guard === null ? [...this.#clients] : [];
+    const hasLeft = ({ usesExport, hasInputEnded }: ExportClient): boolean =>
+      !usesExport || hasInputEnded === true;
+    return clients.length > 0 && clients.every(([one, { isMirror }]) => isMirror && hasLeft(one));
+  }
+
   list(): readonly ExportInfo[] {
     return [
       describeExport(this.#data, 'data of a leg, served by mirrorctl', LEG_CONTEXTS),

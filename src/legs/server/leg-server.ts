@@ -424,6 +424,7 @@ export class LegServer {
       life,
       data: id,
       owner,
+      isDraining: this.#exports.isDraining,
       id: this.#guard === null ? null : id,
       mirror: this.#guard?.seen?.mirror.split(':')[0] ?? null,
       isNew: this.#isNew,

@@ -98,6 +98,8 @@ export interface ExportClient {
   readonly peer: Peer;
   /** False before the client is connected to an export, and when it sends no more requests. */
   readonly usesExport: boolean;
+  /** The client sends nothing more. Its requests may still be in flight. */
+  readonly hasInputEnded?: boolean;
   /** The client has ended the connection itself, while the server was still serving it. */
   readonly hasLeft: boolean;
   /** Makes the client ask again, after `later`. */

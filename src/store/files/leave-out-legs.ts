@@ -75,19 +75,23 @@ function findDeadDisk(definition: MirrorDefinition, leg: number): MirrorError | 
 const isHeld = (error: MirrorError | undefined): boolean =>
   error?.code === 'LEG_LOCKED' && 'holder' in error.facts;
 
+/** The mirror that has left these requests behind may be another one, which has taken over. */
+const mayBeNewer = (error: MirrorError | undefined): boolean =>
+  isHeld(error) || (error !== undefined && 'isDraining' in error.facts);
+
 /** Throws the error of a leg that another program uses, unless that has added nothing to its data. */
 export async function refuseNewerLegs(input: PlanInput, missing: Missing): Promise<void> {
   const { definition, stateFile, source } = input;
-  if (source !== null || ![...missing.values()].some(isHeld)) return;
+  if (source !== null || ![...missing.values()].some(mayBeNewer)) return;
   const peeked = await findOnlineLegs(definition);
   const found = input.found.map((leg, at) =>
-    isHeld(missing.get(at)) ? (peeked[at] ?? null) : leg,
+    mayBeNewer(missing.get(at)) ? (peeked[at] ?? null) : leg,
   );
   const legs = recognizeLegs(definition, stateFile, found, input.offline);
-  for (const [leg, error] of [...missing].filter(([, one]) => isHeld(one))) {
+  for (const [leg, error] of [...missing].filter(([, one]) => mayBeNewer(one))) {
     const [verdict, record] = [legs.verdicts[leg], legs.stateFile?.legs[leg]];
     const stamp = compareStamps(record?.stamp ?? null, found[leg]?.stamp ?? null);
-    const mayBeWritten = verdict?.kind === 'current' && stamp !== 'same';
+    const mayBeWritten = isHeld(error) && verdict?.kind === 'current' && stamp !== 'same';
     if (mayBeWritten || legs.contradictions.length > 0) throw error;
   }
 }

@@ -1,5 +1,5 @@
 /** A disk that stops answering holds locks in the kernel, for which nothing else may wait. */
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
@@ -147,6 +147,30 @@ for (const place of ['here', 'behind leg serve']) {
     },
   );
 }
+
+testUnless(noFreezing)('a served leg that hangs across a restart returns by itself', async () => {
+  const mirror = new ScratchMirror(scratchDirectory(), []);
+  const directory = mountInside(makeFile(`${mirror.directory}/outer`, 32 * MIB, 'zero'), 'ext4');
+  const file = makeFile(path.join(directory, 'b.img'), 8 * MIB, 'zero');
+  const serve = [MIRRORCTL, 'leg', 'serve', file];
+  const { uri } = await new ServedLeg(`${mirror.directory}/b`, serve).start();
+  await mirror.do('create', 'm', 'a.img', uri, '--size', '8M', '--plain', '--yes');
+  const client = await mirror.serve([], '--io-timeout', '2');
+  execFileSync('fsfreeze', ['--freeze', directory]);
+  onTestFinished(() => void spawnSync('fsfreeze', ['--unfreeze', directory]));
+  await client.write(0, Buffer.alloc(4 * KIB, 7));
+  client.close();
+  await mirror.do('deactivate', 'm', '--yes');
+
+  await mirror.do('set', 'm', 'degraded=no');
+  const waiting = await mirror.do('status', 'm');
+  expect(waiting).toContain('has not answered the last requests');
+  expect(waiting).toContain('mirrorctl activate m --degraded auto --detach');
+  await mirror.activate('--degraded', 'auto');
+  execFileSync('fsfreeze', ['--unfreeze', directory]);
+  await vi.waitFor(async () => expect((await mirror.status()).health).toBe('ok'), WAIT_LIMIT);
+  expect(readFileSync(file)[0]).toBe(7);
+});
 
 /** An active mirror with direct I/O, whose leg 1 answers reads and flushes, but no more writes. */
 async function serveWithHangingWrites() {
