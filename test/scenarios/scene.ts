@@ -226,7 +226,11 @@ export class Scene {
       const changed = differences(before, await this.#snapshot()).filter(
         (name) => !(comparesLegs && name.startsWith('server/legs/')),
       );
-      const mayBeOthers = changed.every((name) => writers.some((one) => one.test(name)));
+      // A scheduled check may begin at any time, and the status shows it.
+      const hasCheckBegun = words[0] !== 'check' && changed.includes('state/m.check');
+      const mayBeOthers = changed.every(
+        (name) => writers.some((one) => one.test(name)) || (hasCheckBegun && name === 'status'),
+      );
       if (changed.length > 0 && mayBeOthers && attempt < DRY_RUNS_MAX) continue;
       expect(changed, `${words.join(' ')} --dry-run has changed ${changed}`).toEqual([]);
       return ran;

@@ -64,6 +64,13 @@ test('a repetition keeps the key, the address and the running server', async () 
   expect((await enable(machine, 'b.img', '--size', '8M')).serving).toBe(first.serving);
 });
 
+test('--listen on all interfaces needs no option for TLS, because the key is made', async () => {
+  const machine = newMachine();
+  const words = ['b.img', '--size', '8M', '--listen', 'tcp:0.0.0.0:0'];
+  // Port 0 is refused after the check for TLS, so nothing listens.
+  expect((await refusal(machine, ...words)).message).toContain('one fixed TCP address');
+});
+
 test('a key that exists is used as it is', async () => {
   const machine = newMachine();
   const key = `alice:${'ab'.repeat(32)}\n`;

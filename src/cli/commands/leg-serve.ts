@@ -139,10 +139,16 @@ function requestFrom(environment: Environment, input: Input, flags: Flags): Serv
     ...{ paths, name, path: file },
     direct: flags.has('direct'),
     sizeBytes: size === null ? null : parseSize(size, 'the size'),
-    listen: flags.has('listen')
-      ? listenAddresses(environment, flags)
-      : standardAddresses(environment, flags),
+    listen: findAddresses(environment, flags),
   };
+}
+
+function findAddresses(environment: Environment, flags: Flags): ListenAddress[] | null {
+  // The service chooses its own, and makes the key that they need.
+  if (flags.has('enable')) return null;
+  return flags.has('listen')
+    ? listenAddresses(environment, flags)
+    : standardAddresses(environment, flags);
 }
 
 type ListenEnvironment = Pick<Environment, 'cwd' | 'env' | 'uid'>;

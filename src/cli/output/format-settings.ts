@@ -33,11 +33,11 @@ export function formatSettings(
 }
 
 /** Empty if the value is the one in use. */
-function formatState({ activeValue, overridden, needsRestart }: SettingState): string {
+function formatState({ key, activeValue, overridden, needsRestart }: SettingState): string {
   const now = shown(activeValue ?? '');
   if (overridden) return `; this activation has ${now}`;
   if (!needsRestart) return '';
-  return `; needs a restart${activeValue === null ? '' : ` (now ${now})`}`;
+  return `; ${formatWait(key)}${activeValue === null ? '' : ` (now ${now})`}`;
 }
 
 export function formatSettingChanges(
@@ -55,9 +55,15 @@ export function formatSettingChanges(
     const [is, was] = dryRun ? ['would be', 'is'] : ['is', 'was'];
     const now = after === '' ? `${key} ${is} not set` : `${key} ${is} ${shown(after)}`;
     const earlier = before === after || before === '' ? '' : ` (${was} ${shown(before)})`;
-    return `${name}: ${now}${earlier}${waits(change) ? '; needs a restart' : ''}`;
+    return `${name}: ${now}${earlier}${waits(change) ? `; ${formatWait(key)}` : ''}`;
   });
   const restart = `to restart it: mirrorctl deactivate ${name} && mirrorctl activate ${name} --detach`;
   const service = `if it is a service: systemctl restart mirrorctl@${name}`;
-  return [...lines, ...(changes.some(waits) && !dryRun ? [restart, service] : [])];
+  const needsRestart = changes.some((change) => waits(change) && !guardsStart(change.key));
+  return [...lines, ...(needsRestart && !dryRun ? [restart, service] : [])];
 }
+
+const guardsStart = (key: string): boolean => findSetting(key)?.guardsStart === true;
+
+const formatWait = (key: string): string =>
+  guardsStart(key) ? 'applies from the next activation on' : 'needs a restart';

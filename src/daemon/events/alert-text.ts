@@ -34,12 +34,19 @@ const trouble = (path: string): string => `trouble with ${path}`;
 const loss = (path: string): string[] => [trouble(path), `loss of ${path}`];
 
 const rebuild = (path: string): string => `rebuild of ${path}`;
+/** The advice for a lost leg would overwrite one that has returned with writes of its own. */
+const versions = (path: string): string => `another version on ${path}`;
 
 /** The names of all problems that the leg at `path` can have. */
-export const problemsAbout = (path: string): string[] => [...loss(path), rebuild(path)];
+export const problemsAbout = (path: string): string[] => [
+  ...loss(path),
+  rebuild(path),
+  versions(path),
+];
 
-function problemsOfLeg({ path, state, cause, joining, data }: LegStatus): string[] {
+function problemsOfLeg({ path, state, cause, fault, joining, data }: LegStatus): string[] {
   if (cause === null) return joining && data === 'partial' ? [rebuild(path)] : [];
+  if (fault === 'diverged') return [...loss(path), versions(path)];
   return state === 'alive' || state === 'read-failed' ? [trouble(path)] : loss(path);
 }
 

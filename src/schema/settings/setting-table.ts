@@ -58,6 +58,8 @@ export interface Setting<Value = unknown> extends Kind<Value> {
   readonly help: string;
   /** An active mirror keeps the value with which it was activated. */
   readonly needsRestart?: true;
+  /** It only decides whether an activation succeeds, so a restart for its sake could only do harm. */
+  readonly guardsStart?: true;
   /** With a log in etcd, all machines follow one value. Never for a command. */
   readonly isShared?: true;
   /** The command with a flag of this name: `create` stores it, `activate` overrides it once. */
@@ -274,6 +276,7 @@ export const SETTINGS = {
   }),
   degraded: row(choice('MODE', ['auto', 'yes', 'no']), {
     ...AT_ACTIVATION,
+    guardsStart: true,
     default: 'auto',
     summary: 'activate although a leg is missing',
     help: 'activate without legs that are missing, unreadable or too small: auto (default), only if the source is present; yes, also without the source; no, never',

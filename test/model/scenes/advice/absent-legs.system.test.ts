@@ -3,9 +3,10 @@
 import path from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { lock, touch } from '../support/file-tools.ts';
+import { Inbox } from '../support/hooks.ts';
 import { ModelLeg } from '../support/model-leg.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
-import { bootNewMachine, eventually, fs, KIB, scratchDirectory } from '../support/stage.ts';
+import { bootNewMachine, eventually, fs, KIB, poll, scratchDirectory } from '../support/stage.ts';
 
 const SIZE = 64 * KIB;
 const [OURS, THEIRS] = [1, 2];
@@ -121,4 +122,15 @@ test('an unserved leg that was only touched is compared, and used again', async 
   const { mirror } = await changeUnserved((leg) => touch(leg));
   await mirror.activate();
   await mirror.inSync();
+});
+
+test('a lost leg that returns with other writes is a further alert, with other advice', async () => {
+  const { mirror, away, takeAway, bringBack } = await createMirror('remote');
+  const inbox = await Inbox.of(mirror);
+  await takeAway();
+  await write(mirror, OURS);
+  await useElsewhere(away);
+  await poll(() => inbox.healths).toEqual(['degraded']);
+  await bringBack();
+  await poll(() => mirror.do('events', 'm')).toMatch(/still DEGRADED: .*two versions/);
 });

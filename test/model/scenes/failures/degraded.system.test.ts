@@ -279,3 +279,12 @@ describe('an offline leg', () => {
     expect(await firstByte(4)).toBe(5);
   });
 });
+
+test('set degraded=no advises no restart, which would stop a mirror that lacks a leg', async () => {
+  await mirrorThatRan(2);
+  fs.rmSync(legs[1]);
+  await mirror.activate();
+  expect(await mirror.do('set', 'm', 'degraded=no')).toBe(
+    'm: degraded is no (was auto); applies from the next activation on',
+  );
+});
