@@ -5,7 +5,6 @@
  */
 
 import { isIP } from 'node:net';
-import path from 'node:path';
 import {
   findMachine,
   legPortOf,
