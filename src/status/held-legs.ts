@@ -67,7 +67,7 @@ function chooseVersion(seen: Observation, leg: number): Step[] {
     step(
       'to keep its version, and give up all writes that it has missed: ',
       ...deactivation(seen),
-      command`mirrorctl activate ${name} --source ${word} --yes --detach`,
+      command`mirrorctl activate ${name} --source ${word} --detach`,
     ),
   ];
 }

@@ -184,7 +184,7 @@ function actionForTwoVersions(
     'to keep the version of the mirror: ',
     command`mirrorctl leg clear ${mirror} ${index}`,
   );
-  const fromLeg = restart(command`--source ${index} --yes`);
+  const fromLeg = restart(command`--source ${index}`);
   // With a log in etcd, `--source` cannot be read-only.
   if (hasSharedLog) {
     return [
@@ -200,7 +200,7 @@ function actionForTwoVersions(
   return [
     step(`${look}: `, ...lookAtLeg),
     clear,
-    step('or, after you have looked at the leg: ', ...restart(command`--source ${own} --yes`)),
+    step('or, after you have looked at the leg: ', ...restart(command`--source ${own}`)),
     step('to keep the version of the leg: ', ...fromLeg),
   ];
 }
@@ -464,7 +464,7 @@ function writtenProblem(
         step(
           'to continue with a leg as it is: ',
           command`mirrorctl deactivate ${mirror}`,
-          command`mirrorctl activate ${mirror} --source LEG --yes --detach`,
+          command`mirrorctl activate ${mirror} --source LEG --detach`,
         ),
       ]
     : [step('to overwrite the leg: ', command`mirrorctl leg clear ${mirror} ${index}`)];
@@ -598,7 +598,7 @@ export function actionAfterFailure(place: LegPlace, code: string | null): Advice
       step(
         'to continue with another leg: ',
         command`mirrorctl deactivate ${mirror}`,
-        command`mirrorctl activate ${mirror} --source LEG --yes --detach`,
+        command`mirrorctl activate ${mirror} --source LEG --detach`,
       ),
     ];
   }

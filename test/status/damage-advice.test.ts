@@ -84,8 +84,8 @@ const REPLACING = {
 
 test.each([
   [1, false, /leg clear m 1.img; .* leg remove m 1.img$/],
-  [1, true, /--read-only --source 1.img .*leg clear m 1.img; .* --source 1.img --yes/],
-  [3, true, /--read-only --source 3.img .*leg clear m 3.img; .* --source 3.img --yes/],
+  [1, true, /--read-only --source 1.img .*leg clear m 1.img; .* --source 1.img --detach/],
+  [3, true, /--read-only --source 3.img .*leg clear m 3.img; .* --source 3.img --detach/],
 ])('held leg %i is named by its path during a replacement; online: %s', (leg, isOnline, advice) => {
   const mirror = mirrorWith([{}, {}, {}, {}].with(leg, { disputed: blocksIn(1) }));
   mirror.legs[leg].isOnline = isOnline;

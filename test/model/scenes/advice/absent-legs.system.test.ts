@@ -67,8 +67,8 @@ test('the cause of a missing leg follows what is at its path', async () => {
 
 async function runCommands(mirror: ModelMirror, commands: string[][]): Promise<void> {
   for (const [, verb, ...words] of commands) {
-    // `activate` takes neither the name nor `--detach`, and `leg clear` asks.
-    if (verb === 'activate') await mirror.activate(...words.slice(1, -1));
+    // `activate` takes neither the name nor `--detach`, and it asks like `leg clear`.
+    if (verb === 'activate') await mirror.activate(...words.slice(1, -1), '--yes');
     else await mirror.do(verb, ...words, ...(verb === 'leg' ? ['--yes'] : []));
   }
 }

@@ -360,7 +360,12 @@ test.each([
   const { advice } = await waitFor('leg-held');
   const version = fs.readFileSync(b);
   const { commands } = advice.find(({ text }) => text.startsWith(purpose));
-  for (const [, ...words] of commands) expect((await mirror.run(...words)).exitCode).toBe(0);
+  for (const [, ...words] of commands) {
+    // With `--yes`, the activation would neither search for damage nor say what is lost.
+    const asks = words[0] === 'activate';
+    if (asks) expect((await mirror.run(...words)).stderr).toContain('CONFIRMATION_NEEDED');
+    expect((await mirror.run(...words, ...(asks ? ['--yes'] : []))).exitCode).toBe(0);
+  }
   expect((await read(0, SIZE)).equals(version)).toBe(true);
 });
 
