@@ -362,7 +362,7 @@ test.each([
   const { commands } = advice.find(({ text }) => text.startsWith(purpose));
   for (const [, ...words] of commands) {
     // With `--yes`, the activation would neither search for damage nor say what is lost.
-    const asks = words[0] === 'activate';
+    const asks = words[0] === 'activate' && !words.includes('--read-only');
     if (asks) expect((await mirror.run(...words)).stderr).toContain('CONFIRMATION_NEEDED');
     expect((await mirror.run(...words, ...(asks ? ['--yes'] : []))).exitCode).toBe(0);
   }
