@@ -249,7 +249,7 @@ withLoops('requests fail if the only complete leg was written', async () => {
   await scribbleUntil(loop.device, isOut(mirror, 0));
   const { health, attention } = await mirror.status();
   expect(health).toBe('failed');
-  expect(attention.action).toContain('--source LEG --yes');
+  expect(attention.action).toContain('--source LEG --detach');
   await expect(client.read(0, BLOCK)).rejects.toThrow('error 5');
   client.close();
   loop.detach();
