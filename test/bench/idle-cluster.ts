@@ -6,7 +6,7 @@ import type { ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { measureProcess, USAGE_COLUMNS } from './process-usage.ts';
-import { MIRRORCTL, makeLeg, runBuild, table } from './scratch.ts';
+import { listBuilds, makeLeg, runBuild, table } from './scratch.ts';
 import { type Servers, withServers } from './served-mirror.ts';
 
 const LEG_MIB = 64;
@@ -17,8 +17,7 @@ export async function benchIdleCluster(
   parent: string,
   against?: string,
 ): Promise<string> {
-  const builds = [{ program: MIRRORCTL, suffix: '' }];
-  if (against !== undefined) builds.push({ program: against, suffix: ', other build' });
+  const builds = listBuilds(against);
   const measure = async (servers: Servers, program: string, suffix: string) => {
     const roles = await startCluster(servers, program);
     await setTimeout(seconds * 1000);

@@ -8,7 +8,7 @@ import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { measureProcess, USAGE_COLUMNS } from './process-usage.ts';
-import { MIRRORCTL, makeLeg, runBuild, table } from './scratch.ts';
+import { listBuilds, makeLeg, runBuild, table } from './scratch.ts';
 import { type Servers, withServers } from './served-mirror.ts';
 
 const LEG_MIB = 64;
@@ -20,8 +20,7 @@ export async function benchIdleMirror(
   parent: string,
   against?: string,
 ): Promise<string> {
-  const builds = [{ program: MIRRORCTL, suffix: '' }];
-  if (against !== undefined) builds.push({ program: against, suffix: ', other build' });
+  const builds = listBuilds(against);
   const rows = await Promise.all(
     builds.map(async ({ program, suffix }, turn) => {
       const measure = (servers: Servers) => measureBuild(servers, program, seconds, turn);

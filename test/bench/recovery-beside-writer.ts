@@ -10,7 +10,7 @@ import { ask, CLIENT_MS, recover } from './recovery-pace.ts';
 import {
   dropCaches,
   inScratch,
-  MIRRORCTL,
+  listBuilds,
   makeLegs,
   runBuild,
   startServer,
@@ -66,8 +66,7 @@ export function benchRecoveryBesideWriter(
   only: RegExp,
   against?: string,
 ): Promise<string> {
-  const builds = [{ program: MIRRORCTL, suffix: '' }];
-  if (against !== undefined) builds.push({ program: against, suffix: ', other build' });
+  const builds = listBuilds(against);
   return inScratch(parent, async (directory) => {
     const files = ['a.img', 'b.img', 'c.img'].map((name) => path.join(directory, name));
     makeLegs(files, LEG_MIB, 0);

@@ -64,6 +64,12 @@ export function runBuild(program: string, stateDir: string, ...words: string[]):
   });
 }
 
+/** This build, and that of `--against`. `suffix` follows the name of each row of its figures. */
+export function listBuilds(against: string | undefined): { program: string; suffix: string }[] {
+  const other = against === undefined ? [] : [{ program: against, suffix: ', other build' }];
+  return [{ program: MIRRORCTL, suffix: '' }, ...other];
+}
+
 /** The status of the mirror `m`. */
 export function statusOf(stateDir: string): MirrorStatus {
   const { mirrors } = JSON.parse(mirrorctl(stateDir, 'status', 'm', '--json'));
