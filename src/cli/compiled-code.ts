@@ -44,7 +44,7 @@ function sumOf(source: string, code: Buffer): number {
   return crc32(code, crc32(source));
 }
 
-/** Whoever can change the code must also be able to change the chunk. */
+/** A user who can change the code must also be able to change the chunk. */
 function isTrusted(code: fs.Stats, chunk: fs.Stats): boolean {
   const hasOwner = code.uid === 0 || code.uid === chunk.uid;
   return hasOwner && code.isFile() && (code.mode & WRITABLE_BY_OTHERS) === 0;
