@@ -139,8 +139,15 @@ const report = object({
    * `voters`: the paths of the legs whose data is their own; a copy would only repeat its source.
    */
   imported: optional(object({ uncompared: listOf(count), voters: listOf(text) })),
+  /**
+   * The legs that were filled since the last complete check. They repeat any damage that the primary had, so
+   * they have no vote. Absent if there are none.
+   */
+  copies: optional(listOf(count)),
 });
-export type CheckReport = Omit<ValueOf<typeof report>, 'completedAt' | 'imported' | 'scheduled'> & {
+type AddedKey = 'completedAt' | 'imported' | 'scheduled' | 'copies';
+export type CheckReport = Omit<ValueOf<typeof report>, AddedKey> & {
+  readonly copies?: readonly number[] | undefined;
   readonly scheduled?: boolean | undefined;
   readonly imported?: ValueOf<typeof report>['imported'];
   readonly completedAt?: string | undefined;
@@ -278,6 +285,12 @@ export function hasComparedAll({ skipped, partial = 0 }: CheckTally, legCount: n
 export function isComplete({ state, first, end, regionCount, tally }: CheckReport): boolean {
   const leftOut = tally.skipped + (tally.partial ?? 0);
   return state === 'finished' && end - first === regionCount && leftOut <= tally.unreadable;
+}
+
+/** The report only lists `copies`: no check has begun since the mirror was created. */
+export function isUnchecked({ state, next, differing, completedAt }: CheckReport): boolean {
+  const hasCompared = next > 0 || completedAt !== undefined;
+  return state === 'outdated' && !hasCompared && differing.length === 0;
 }
 
 /** Null: there was none. Earlier versions do not write `completedAt`. */

@@ -96,6 +96,10 @@ export function adaptReport(report: CheckReport, definition: MirrorDefinition): 
   const indexOf = (leg: number) => legs.indexOf(report.legs[leg] ?? '');
   const source = report.repairFrom === null ? -1 : indexOf(report.repairFrom);
   const hasNewLeg = legs.some((leg) => !report.legs.includes(leg));
+  const copies = legs.flatMap((path, leg) => {
+    const before = report.legs.indexOf(path);
+    return before < 0 || report.copies?.includes(before) ? [leg] : [];
+  });
   const goesOn = canGoOn(report, legs, regionCount);
   const end = endAfterChange(report, regionCount, goesOn);
   const next = Math.min(report.next, end);
@@ -105,6 +109,7 @@ export function adaptReport(report: CheckReport, definition: MirrorDefinition): 
     state: goesOn ? report.state : stateAfterChange(report, hasNewLeg),
     // A new leg is a copy of another one, and with its vote a wrong block could become the majority.
     repairs: hasNewLeg ? undefined : report.repairs,
+    copies: copies.length === 0 ? undefined : copies,
     repairFrom: source < 0 ? null : source,
     findings: report.findings.flatMap((finding) => adaptFinding(finding, indexOf, regionCount)),
     damage: report.damage?.flatMap((damage) => adaptDamage(damage, indexOf, sizeBytes)),

@@ -42,6 +42,8 @@ export interface CheckHost {
   readonly definition: MirrorDefinition;
   /** All regions are copied to some leg after the last check. */
   readonly copiesEverything: boolean;
+  /** The legs that get a complete copy from the primary. Empty if the mirror is read-only. */
+  readonly filledLegs: readonly number[];
   /** One byte per region, 1 if it is mismatched; written by the engine. */
   readonly differing: Uint8Array;
   /** The only leg that a repair may copy from, while other machines read it; null: any leg. */
@@ -90,6 +92,8 @@ export class ActiveCheck {
     if (host.copiesEverything && report !== null && !isUnfinished(report)) {
       this.#recorder.update({ state: 'outdated' });
     }
+    // A report that cannot be read is replaced only by a check.
+    if (this.#file.error === null && this.#recorder.noteCopies(host.filledLegs)) this.writeReport();
   }
 
   get report(): CheckReport | null {
@@ -292,10 +296,10 @@ export class ActiveCheck {
     this.#wasRefused = false;
     this.#eventCounts = { mismatch: tally.different, unreadable: tally.unreadable };
     const { legs } = this.#host.definition;
-    const voters = this.report?.imported?.voters;
+    const { imported, copies = [] } = this.report ?? {};
     const check = {
       nonVoters: legs.flatMap(({ path }, leg) =>
-        voters?.includes(path) === false ? [leg as LegIndex] : [],
+        copies.includes(leg) || imported?.voters.includes(path) === false ? [leg as LegIndex] : [],
       ),
       next: next as RegionIndex,
       end,

@@ -88,6 +88,7 @@ class CheckRun {
       paths,
       definition: table.definition,
       copiesEverything: false,
+      filledLegs: readOnly ? [] : plan.blank,
       differing: table.view.differing,
       fixedSource: null,
       run: (command) => this.#worker.run(command),

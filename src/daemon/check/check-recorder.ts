@@ -8,6 +8,7 @@
 import { type ByteRanges, endOf, joinRanges, overlaps } from '../../core/byte-ranges.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { type LegIndex, legIndex } from '../../core/units.ts';
+import { VOTERS_MIN } from '../../engine/checksums/judge-blocks.ts';
 import { UNCOMPARED } from '../../engine/trust/sync-map.ts';
 import type { CheckFinding, CheckReport, Damage } from '../../schema/check-report.ts';
 import {
@@ -159,7 +160,27 @@ export class CheckRecorder {
       repairs: options.repairs || undefined,
       scheduled,
       imported: this.report?.imported,
+      copies: previous?.copies,
     });
+  }
+
+  /**
+   * `filled`: the legs that get a complete copy. False if that need not be recorded, because they cannot help
+   * the primary to outvote an older leg.
+   */
+  noteCopies(filled: readonly number[]): boolean {
+    const { legs } = this.#definition;
+    const voterCount = legs.filter(({ stage }) => stage !== 'leaving').length;
+    const olderCount = legs.filter((_, leg) => !filled.includes(leg)).length;
+    if (filled.length === 0 || olderCount < 2 || voterCount < VOTERS_MIN) return false;
+    if (this.#report === null) {
+      const end = this.#differing.length;
+      this.begin({ first: 0, end, repairFrom: null, throttle: null, anew: true });
+      this.update({ state: 'outdated' });
+    }
+    const report = this.#report as CheckReport;
+    this.#report = { ...report, copies: [...new Set([...(report.copies ?? []), ...filled])] };
+    return true;
   }
 
   /** The legs may differ in these regions. False: there is none. The engine may be running. */
@@ -212,7 +233,8 @@ export class CheckRecorder {
     const completedAt = isComplete(report)
       ? updatedAt
       : this.#report && lastCompleteAt(this.#report);
-    this.#report = { ...report, updatedAt, ...(completedAt !== null && { completedAt }) };
+    const copies = isComplete(report) ? undefined : report.copies;
+    this.#report = { ...report, updatedAt, copies, ...(completedAt !== null && { completedAt }) };
     return this.#report;
   }
 }

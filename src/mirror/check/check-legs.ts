@@ -12,7 +12,7 @@ import { expected, MirrorError } from '../../core/errors.ts';
 import { isRepair, isSameCheck, isUnfinished } from '../../daemon/check/check-recorder.ts';
 import type { CheckRequest } from '../../daemon/control/protocol/messages.ts';
 import { VOTERS_MIN } from '../../engine/checksums/judge-blocks.ts';
-import type { CheckReport, CheckStatus } from '../../schema/check-report.ts';
+import { type CheckReport, type CheckStatus, isUnchecked } from '../../schema/check-report.ts';
 import { isSameLeg, type MirrorDefinition } from '../../schema/definition.ts';
 import { hasProblem } from '../../schema/status/diagnosis.ts';
 import { isOnline, type LegStatus } from '../../schema/status/mirror-status.ts';
@@ -89,7 +89,7 @@ export class MirrorCheck {
     const { paths, name } = this.#mirror;
     const file = readCheckFile(paths, this.definition);
     const report = this.isActive ? await this.currentReport() : file.report;
-    if (report !== null) return report;
+    if (report !== null && !isUnchecked(report)) return report;
     const [message, hint] = [`${name} was never checked`, `start a check: mirrorctl check ${name}`];
     throw file.error ?? new MirrorError('CHECK_UNKNOWN', message, { mirror: name }, hint);
   }

@@ -43,6 +43,7 @@ class Session {
       paths,
       definition: HOME,
       copiesEverything,
+      filledLegs: [],
       differing: this.differing,
       fixedSource,
       run: async (command) => this.#run(command),

@@ -151,6 +151,35 @@ test('status does not advise a vote on a mismatch that is older than the third l
   expect(advice[0]?.commands[0]).toContain('--from');
 });
 
+test.each(['active', 'inactive', 'restarted'])(
+  'a new leg does not vote for damage that the primary had before any check found it: %s',
+  async (when) => {
+    const mirror = await activeMirror(2);
+    const [primary = '', right = ''] = mirror.legs;
+    overwrite(primary, 0, Uint8Array.of(1));
+    if (when === 'inactive') await mirror.do('deactivate', 'm');
+    await mirror.do('leg', 'add', 'm', 'new.img', '--yes');
+    if (when !== 'inactive') await mirror.do('wait', 'm', '--until', 'idle');
+    if (when === 'restarted') await mirror.kill().then(() => mirror.activate());
+    expect((await mirror.run('check', 'm', '--list')).stderr).toContain('was never checked');
+    for (const _ of ['first check', 'second check']) {
+      const { stdout } = await mirror.run('check', 'm', '--repair', '--yes', '--json');
+      expect(JSON.parse(stdout).tally).toMatchObject({ different: 1, repaired: 0 });
+      expect(fs.readFileSync(right)[0]).toBe(0);
+    }
+  },
+);
+
+test('a new leg votes after a complete check', async () => {
+  const mirror = await activeMirror(2);
+  await mirror.do('leg', 'add', 'm', 'new.img', '--yes');
+  await mirror.do('wait', 'm', '--until', 'idle');
+  await mirror.do('check', 'm');
+  overwrite(mirror.legs[1] ?? '', 0, Uint8Array.of(1));
+  await mirror.run('check', 'm', '--repair', '--yes');
+  expect(fs.readFileSync(mirror.legs[1] ?? '')[0]).toBe(0);
+});
+
 test('with a log in etcd, a leg that was added after a mismatch has no vote on another machine', async () => {
   const [a, b, c] = await Promise.all(['a', 'b', 'c'].map((name) => serveSharedLeg(name, 4 * MIB)));
   const { first, second } = await twoMachines([a, b], '--region-size', '512k');
