@@ -15,7 +15,7 @@ import { legIdentity } from '../../io/identity/leg-identity.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
 import { openReadOnly } from '../../io/open/read-only-file.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
-import { mediumKind } from '../../schema/medium.ts';
+import { mediumKind, parseMedium } from '../../schema/medium.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { findValidDefinition, listMirrors } from '../../state-dir/definition-file.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
@@ -74,12 +74,37 @@ function describeOwner(
   if (!stat?.isBlockDevice() || !beginsAsLog(start)) return null;
   const found = legIdentity(stat);
   if (isWeakIdentity(found)) return null;
-  const owner = listMirrors(paths).find((other) => {
+  const owner = findOtherMirror(paths, name, (log) => compareMedia(log, found) === 'same');
+  return owner === undefined ? null : `is the disk that has the log of mirror ${owner}`;
+}
+
+/** True if the disk at `path` has no serial number, and nothing tells it from that of another mirror's log. */
+export function mayBeLogOfOther(
+  paths: StatePaths,
+  name: string,
+  path: string,
+  { logIdentity }: StateFile,
+): boolean {
+  const stat = isApart(paths, path) && !isSilent(path) ? statOf(path) : null;
+  const found = stat && legIdentity(stat);
+  if (found === null || mediumKind(found) !== 'nameless') return false;
+  if (compareMedia(logIdentity ?? null, found) === 'same') return false;
+  const isAlike = (log: string): boolean =>
+    mediumKind(log) === 'nameless' && parseMedium(log).start === parseMedium(found).start;
+  return findOtherMirror(paths, name, isAlike) !== undefined;
+}
+
+/** A mirror other than `name` whose log was last written to a file or disk with such an identity. */
+function findOtherMirror(
+  paths: StatePaths,
+  name: string,
+  isLog: (identity: string) => boolean,
+): string | undefined {
+  return listMirrors(paths).find((other) => {
     const definition = other === name ? null : findValidDefinition(paths, other);
     const recorded = definition && findStateFile(paths, definition)?.logIdentity;
-    return compareMedia(recorded ?? null, found) === 'same';
+    return typeof recorded === 'string' && isLog(recorded);
   });
-  return owner === undefined ? null : `is the disk that has the log of mirror ${owner}`;
 }
 
 function readStart(definition: MirrorDefinition, path: string): Uint8Array {

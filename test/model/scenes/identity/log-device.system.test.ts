@@ -168,3 +168,27 @@ test('a first activation does not take the log disk of another mirror', async ()
   expect(stderr).toContain('is the disk that has the log of mirror m');
   expect(log.medium.writtenBytes).toBe(before);
 });
+
+test.each([
+  { otherLog: { serial: null }, isCompared: true },
+  { otherLog: {}, isCompared: false },
+])(
+  'after a crash, a log without a serial number is doubted only beside another such log: %o',
+  async ({ otherLog: facts, isCompared }) => {
+    const [first, second] = newDisks(2);
+    const [log, otherLog] = [...newDisks(1, { serial: null }), ...newDisks(1, facts)];
+    const mirror = await mirrorOn([first, second], log.path);
+    const images = ['a', 'b'].map((name) => `${mirror.directory}/${name}.img`);
+    await mirror.do('create', 'n', ...images, '--size', '512K', '--nosync', '--log', otherLog.path);
+    await mirror.do('activate', 'n', '--detach');
+    await mirror.do('deactivate', 'n');
+    await mirror.kill();
+    // The crash has interrupted a write.
+    first.medium.write(Buffer.alloc(4 * KIB, 2), 0, false);
+    await reboot(first, second, ...(isCompared ? [otherLog, log] : [log, otherLog]));
+    const { stdout, stderr } = await mirror.run('activate', 'm', '--detach');
+    expect(`${stdout}${stderr}`.includes('so the legs are compared')).toBe(isCompared);
+    await mirror.run('wait', 'm', '--until', 'idle');
+    expect((await mirror.status()).mismatchedRegions).toBe(isCompared ? 1 : 0);
+  },
+);
