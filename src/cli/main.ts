@@ -208,6 +208,8 @@ const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
   ['grow', 'resize'],
   ['extend', 'resize'],
   ['assemble', 'import'],
+  ['export', 'deactivate'],
+  ['clear', 'acknowledge'],
   ['verify', 'check'],
   ['repair', 'check'],
   ['offline', 'leg fail'],

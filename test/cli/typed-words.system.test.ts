@@ -61,6 +61,8 @@ test.each([
   ['replace', 'did you mean: mirrorctl leg replace'],
   ['ls', 'did you mean: mirrorctl list'],
   ['mount', 'did you mean: mirrorctl attach'],
+  ['export', 'did you mean: mirrorctl deactivate'],
+  ['clear', 'did you mean: mirrorctl acknowledge'],
   ['create m a root@host:/b --size 1M', 'nbds://HOST/EXPORT'],
   ['create m a b@1,5M --size 1M', 'is not a size'],
   ['create m a b@1.1G --size 1M', 'is not a whole number of bytes'],
