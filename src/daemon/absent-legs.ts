@@ -77,9 +77,11 @@ async function examine(
   }
   // The client of a leg that is open may be this process.
   const isInUse = missing.has(leg) && hasUser(place, sizeBytes, facts);
-  const isUndecided = verdict.kind === 'unproved' && verdict.service === 'needs-owner';
-  return { fault: faultOfVerdict(verdict, isInUse), isInUse, isUndecided };
+  return { fault: faultOfVerdict(verdict, isInUse), isInUse, isUndecided: isUndecided(verdict) };
 }
+
+const isUndecided = ({ kind, service, mayBeComplete }: AbsentJudgement): boolean =>
+  kind === 'unproved' && (service === 'needs-owner' || mayBeComplete === true);
 
 /** For a local disk that was dead at the activation. It gets one read, because each may take long. */
 function findLastingFailure(

@@ -42,6 +42,8 @@ import type { EngineStart, TableLoad } from './worker/worker-messages.ts';
 export interface AbsentJudgement extends LegJudgement {
   /** What the store does about the leg; absent if that is up to its server. */
   readonly service?: Service;
+  /** See `ReturnJudgement`. */
+  readonly mayBeComplete?: boolean;
 }
 
 export interface ActiveStore {

@@ -17,6 +17,7 @@ import {
 } from '../core/advice.ts';
 import type { MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
+import { actionIfMoved } from '../engine/activation/activation-plan.ts';
 import { canReplace, type LegSyncState } from '../engine/changes/change-rules.ts';
 import { END_OF_DEVICE } from '../io/backend.ts';
 import type { LoopUse } from '../io/open/loop-watch.ts';
@@ -156,6 +157,7 @@ function undecidedProblem(
     state: 'missing',
     letter: 'D',
     headline: 'LEG may be another disk',
+    isUndecided: true,
     cause: `is there, but is not used: it ${absent.fault?.text}`,
     action: actionToNameSource(mirror),
   };
@@ -389,10 +391,6 @@ export const LACKS = {
   behind: 'has missed writes',
   unfilled: 'was never filled completely',
 } as const;
-
-export const actionIfMoved = (mirror: string): Advice => [
-  step('if it has another name or address: ', command`mirrorctl leg clear ${mirror} PLACE`),
-];
 
 /** For a leg whose path does not lead to it. */
 export function targetProblem(place: LegPlace, target: PathTarget): LegProblem {

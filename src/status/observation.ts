@@ -282,6 +282,8 @@ export interface LegProblem {
   readonly letter: LegStatus['letter'];
   /** Follows the path of the leg: `does not exist`. */
   readonly cause: string;
+  /** See `AbsentLeg`. */
+  readonly isUndecided?: true;
   /** See `News`. */
   readonly headline: string;
   /** The mirror still reads and writes the file or device that the path led to before. */
@@ -361,6 +363,8 @@ export interface InactiveObservation extends CommonFacts {
   readonly touchedLegs: readonly number[];
   /** See `MirrorFacts`. */
   readonly contestedLegs?: readonly number[] | undefined;
+  /** See `MirrorFacts`. */
+  readonly ambiguousLegs?: readonly number[] | undefined;
   /** How to continue with another leg, if the primary has a fault. */
   readonly withoutPrimary?: Advice | undefined;
   /** Null unless the mirror has backups, and no leg is known to have the present data. */

@@ -3,6 +3,7 @@
  * files `*-problem.ts`.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import {
   type Advice,
   type Attention,
@@ -19,7 +20,7 @@ import { isEtcdAway } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { formatAmount, formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
 import type { LegIndex } from '../core/units.ts';
-import { describeChoice } from '../engine/activation/activation-plan.ts';
+import { actionIfMoved, describeChoice } from '../engine/activation/activation-plan.ts';
 import { VOTERS_MIN } from '../engine/checksums/judge-blocks.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { ABANDONED } from '../io/timed-backend.ts';
@@ -44,7 +45,6 @@ import {
   AWAY,
   actionForDeadDisk,
   actionForOfflineLeg,
-  actionIfMoved,
   commandToReplace,
   findFailingLegs,
   GONE,
@@ -362,7 +362,8 @@ function restoreOrReplace(seen: InactiveObservation, leg: number, other: Advice)
   const restore = isAwaited
     ? step(`check the server of ${quoted(place.path)}, and the network`)
     : step(`restore ${quoted(place.path)}`);
-  return [restore, ...other, ...actionIfMoved(definition.name)];
+  const isNew = (one: Advice[number]): boolean => !other.some((had) => isDeepStrictEqual(had, one));
+  return [restore, ...other, ...actionIfMoved(definition.name).filter(isNew)];
 }
 
 /** The activation is refused until the administrator names a leg. */

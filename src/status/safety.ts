@@ -50,10 +50,17 @@ export function judgeData(seen: Observation): {
   const safety = judgeSafety(seen);
   const legs = seen.damage.legs.map(({ damage }, leg): LegDiagnosis['data'] => {
     if (safety.safety === 'safe' && safety.legs.includes(leg)) return 'complete';
+    if (mayBeOtherDisk(seen, leg)) return 'unknown';
     if (lacksWrites(seen, leg)) return 'partial';
     return namesBytes(damage) ? 'damaged' : 'unknown';
   });
   return { safety, copies: countCopies(seen, safety), legs };
+}
+
+/** Then what is recorded of the leg may not apply to the disk at its path. */
+function mayBeOtherDisk(seen: Observation, leg: number): boolean {
+  if (seen.source === 'store') return seen.ambiguousLegs?.includes(leg) === true;
+  return seen.legProblems[leg]?.isUndecided === true;
 }
 
 /** The fewest good copies of any byte, on legs that work and have all writes. Null: it is not known. */

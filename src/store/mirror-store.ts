@@ -130,6 +130,8 @@ export interface MirrorFacts {
   readonly divergences?: readonly (LegFault | null)[];
   /** The legs with writes of their own, which the next activation overwrites only after a question. */
   readonly contestedLegs?: readonly number[];
+  /** See `RecognizedLegs.ambiguous`. */
+  readonly ambiguousLegs?: readonly number[];
   /** The legs that have missed writes. Absent: the state file names them. */
   readonly staleLegs?: readonly number[];
   /** How to continue with another leg, if the primary has a fault. */

@@ -11,7 +11,7 @@
  * `--yes` even if it is out of sync. Whatever is unknown counts as out of sync.
  */
 
-import { command, retry, step } from '../../core/advice.ts';
+import { type Advice, command, retry, step } from '../../core/advice.ts';
 import { type ByteRanges, bytesIn, commonBytes, NO_BYTES } from '../../core/byte-ranges.ts';
 import { aboutMirror, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
@@ -38,6 +38,10 @@ import { DiskLog } from '../log/disk-log.ts';
 import type { LogArea, ResumeDecision } from '../log/log-resume.ts';
 
 export const HINT_SOURCE = [retry('to copy everything from one leg', command`--source LEG`)];
+
+export const actionIfMoved = (mirror: string): Advice => [
+  step('if it has another name or address: ', command`mirrorctl leg clear ${mirror} PLACE`),
+];
 
 /** The log as it is on its device. */
 export interface LogImage {
@@ -405,9 +409,12 @@ function refuseContradictions(
       `${[...contradictions, ...unchanged].join('; ')}; ${inspect}`,
     );
     const path = legs[newest ?? -1]?.path;
+    // The disk that has all data may be connected, but not recognized.
+    const mayLackDisk = maybeExchanged.length > 0 && verdicts.includes(null);
+    const ifAway = [step('connect any other disk that is away'), ...actionIfMoved(name)];
     const hint =
       path === undefined
-        ? HINT_SOURCE
+        ? [...HINT_SOURCE, ...(mayLackDisk ? ifAway : [])]
         : [
             step(`${quoted(path)} has the newest data`),
             retry('to copy it', command`--source ${String(newest)}`),

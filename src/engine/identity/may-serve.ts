@@ -155,12 +155,34 @@ export function findLookalikes(
   others: readonly LegRecord[],
 ): LegRecord[] {
   if (startOf(found.stamp) === null) return [];
+  const hasEvidence = isNbdUri(own.path) || beginsAs(own, found);
   return others.filter((other) => {
     const kind = mediumKind(other.identity);
     const isDisk = kind === 'disk' || kind === 'enclosure' || kind === 'nameless';
     const isNear = isNbdUri(other.path) === isNbdUri(own.path);
-    return isDisk && isNear && other.generation === null && !beginsOtherwise(other, found);
+    // A mount elsewhere changes the start, so with one serial number only a match tells them apart.
+    const isTwin = !hasEvidence && other.identity === own.identity;
+    const mayBeOther = isTwin || !beginsOtherwise(other, found);
+    return isDisk && isNear && other.generation === null && mayBeOther;
   });
+}
+
+/** True if the disk in the place of the outdated leg `own` has the serial number of a complete one, too. */
+export function mayBeCompleteTwin(
+  own: LegRecord | undefined,
+  lookalikes: readonly LegRecord[],
+): boolean {
+  if (own === undefined || own.missesSince === null || isNbdUri(own.path)) return false;
+  return lookalikes.some(
+    ({ identity, missesSince }) => missesSince === null && identity === own.identity,
+  );
+}
+
+/** A disk that has left an active mirror has a recorded head, but no start. */
+export function beginsAs({ stamp }: LegRecord, found: FoundLeg): boolean {
+  const start = startOf(stamp);
+  const hasStart = Boolean(start) && start === startOf(found.stamp);
+  return hasStart || compareHeads(stamp, found.head) === 'same';
 }
 
 function beginsOtherwise({ stamp }: LegRecord, found: FoundLeg): boolean {

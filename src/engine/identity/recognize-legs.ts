@@ -24,8 +24,16 @@ import {
   startsAsBefore,
   wasUnwatched,
 } from './judge-leg.ts';
+import { FIT, fitOf } from './match-disks.ts';
 import type { Claim, Service } from './may-serve.ts';
-import { claimOf, findLookalikes, isServing, mayServe, sourceAmong } from './may-serve.ts';
+import {
+  claimOf,
+  findLookalikes,
+  isServing,
+  mayBeCompleteTwin,
+  mayServe,
+  sourceAmong,
+} from './may-serve.ts';
 import { findConfusableLegs, findTakenLegs, withoutFormerLabel } from './taken-legs.ts';
 
 /** For each leg of the definition, what is at its path; null if that cannot be opened. */
@@ -229,7 +237,7 @@ function reorderRecords(
 
 /**
  * For each path, the index of the record that describes what is there. If a leg and copies of it are
- * found, its record goes to the one that is proved, else to the one at its own path. The record of a
+ * found, its record goes to the one that fits best, else to the one at its own path. The record of a
  * leg that was not found stays at its path, unless another record has moved there.
  */
 function assignRecords(stateFile: StateFile, found: Found): number[] {
@@ -237,8 +245,9 @@ function assignRecords(stateFile: StateFile, found: Found): number[] {
     found.flatMap((leg, place) => {
       if (leg === null || !isLegOf(stateFile.uuid, known, leg)) return [];
       if (place !== record && seemsToStay(stateFile.legs[place], known, leg)) return [];
-      const isCopy = !isProved(judgeLeg(stateFile, known, leg));
-      return [{ record, place, rank: 2 * Number(isCopy) + Number(place !== record) }];
+      const path = stateFile.legs[place]?.path ?? '';
+      const fit = fitOf(stateFile, known, { path, found: leg });
+      return [{ record, place, rank: 2 * Math.min(fit, FIT.enclosure) + Number(place !== record) }];
     }),
   );
   const staying = found.map((_, place) => ({ record: place, place }));
@@ -304,14 +313,18 @@ function judgeDisks(
     const others = claims.flatMap((other) => (other === null || other === claim ? [] : [other]));
     return claim && mayServe(claim, sourceAmong(others), 'activation');
   });
+  const hasSource = sourceAmong(claims.flatMap((claim) => claim ?? [])) !== 'none';
+  const mayHaveAll = (leg: number): boolean =>
+    !hasSource && mayBeCompleteTwin(records[leg], lookalikes[leg] ?? []);
   const isUndecided = claims.some((claim, leg) => {
+    if (mayHaveAll(leg)) return true;
     // The disk in the place of an outdated leg may be that of the missing one, which has all data.
     if (services[leg] === 'waits')
       return lookalikes[leg]?.some(({ missesSince }) => missesSince === null);
     return claim?.identity === 'ambiguous' && services[leg] === 'needs-owner';
   });
   const ambiguous = verdicts.flatMap((verdict, leg) =>
-    isUndecided && verdict?.evidence === 'enclosure' ? [legIndex(leg)] : [],
+    isUndecided && (verdict?.evidence === 'enclosure' || mayHaveAll(leg)) ? [legIndex(leg)] : [],
   );
   return { services, ambiguous };
 }
@@ -324,8 +337,10 @@ function describeAmbiguity(
   return ambiguous.flatMap((leg) => {
     const { path } = legs[leg] as LegDefinition;
     const isComplete = records.length === 0 ? leg === source : records[leg]?.missesSince === null;
-    const text = `leg ${path} has no label, so its enclosure may now hold the disk of another leg, which lacks data`;
-    return isComplete ? [{ path, text }] : [];
+    const doubt = `leg ${path} has no label, so its enclosure may now hold the disk of another leg`;
+    if (isComplete) return [{ path, text: `${doubt}, which lacks data` }];
+    const hasTwin = mayBeCompleteTwin(records[leg], records);
+    return hasTwin ? [{ path, text: `${doubt}, which has all data` }] : [];
   });
 }
 

@@ -8,12 +8,12 @@ import {
   compareMedia,
   type FoundLeg,
   isLegOf,
-  isProved,
   isWeakIdentity,
   judgeLeg,
   startOf,
   startsAsBefore,
 } from '../../engine/identity/judge-leg.ts';
+import { type DiskAtPath, FIT, fitOf } from '../../engine/identity/match-disks.ts';
 import { deviceNumber, statOf } from '../../io/identity/device-identity.ts';
 import { canBeUnplugged } from '../../io/identity/disk.ts';
 import { legIdentity, legStamp } from '../../io/identity/leg-identity.ts';
@@ -32,28 +32,28 @@ export function isOfDisk({ identity, path }: Pick<LegRecord, 'identity' | 'path'
   return identity !== null && path.startsWith('/') && !/^file \d+ \d+$/.test(identity);
 }
 
-/** The only disk that the evidence names as the leg of `record`; null: there is none, or several. */
-export async function findRenamedDisk(
+/** The disks that the evidence names as the leg of `record`. */
+export async function findRenamedDisks(
   { sizeBytes }: MirrorDefinition,
   stateFile: StateFile,
   record: LegRecord,
-): Promise<LegPlace | null> {
+): Promise<DiskAtPath[]> {
   const { identity, offsetBytes } = record;
-  const disks = listDisks().filter((disk) => mayHaveIdentity(disk, identity));
-  const legs = disks.map(({ path, stat }) => ({
+  const listed = listDisks().filter((disk) => mayHaveIdentity(disk, identity));
+  const legs = listed.map(({ path, stat }) => ({
     path: findPathOf(stat.rdev, record.path) ?? path,
     offsetBytes,
   }));
-  const found = await findOnlineLegs({ legs, sizeBytes });
-  const isLeg = (leg: FoundLeg | null | undefined): boolean => {
-    if (leg == null || !isLegOf(stateFile.uuid, record, leg)) return false;
-    const verdict = judgeLeg(stateFile, record, leg);
-    return isProved(verdict) || verdict.evidence === 'absence' || startsAsBefore(record, leg);
-  };
-  const unchanged = legs.filter((_, index) => isLeg(found[index]));
-  const changed = legs.filter((_, index) => isChangedLeg(stateFile, record, found[index] ?? null));
-  const [only = null, ...others] = unchanged.length > 0 ? unchanged : changed;
-  return others.length === 0 ? only : null;
+  const examined = await findOnlineLegs({ legs, sizeBytes });
+  const disks = legs.flatMap(({ path }, index) => {
+    const found = examined[index];
+    return found && isLegOf(stateFile.uuid, record, found) ? [{ path, found }] : [];
+  });
+  const unchanged = disks.filter(
+    (disk) => fitOf(stateFile, record, disk) < FIT.enclosure || startsAsBefore(record, disk.found),
+  );
+  if (unchanged.length > 0) return unchanged;
+  return disks.filter(({ found }) => isChangedLeg(stateFile, record, found));
 }
 
 /** The path of the only disk with this identity, for one that has no label yet. Opens no disk. */
@@ -65,8 +65,7 @@ export function findDiskByIdentity(identity: string, preferred: string): string 
 }
 
 /** The disk of the leg after others have written to it, and not a clone or another disk in its enclosure. */
-function isChangedLeg(stateFile: StateFile, record: LegRecord, found: FoundLeg | null): boolean {
-  if (found === null || !isLegOf(stateFile.uuid, record, found)) return false;
+function isChangedLeg(stateFile: StateFile, record: LegRecord, found: FoundLeg): boolean {
   const isSameDisk =
     compareMedia(record.identity, found.identity) === 'same' && startOf(found.stamp) === null;
   return isSameDisk && judgeLeg(stateFile, record, found).evidence === 'stamp';
@@ -108,11 +107,6 @@ export function findPathOf(rdev: bigint, preferred: string): string | null {
   return listDisks().find(({ stat }) => stat.rdev === rdev)?.path ?? null;
 }
 
-export interface PluggedDisk {
-  readonly path: string;
-  readonly found: FoundLeg;
-}
-
 /** The bytes of a disk that a leg would use, and what identifies that disk. */
 export interface WantedDisk extends LegPlace {
   readonly identity: string | null;
@@ -128,7 +122,12 @@ export class DiskSearch {
   #seen = new Map<string, { readonly sinceMs: number; found?: FoundLeg }>();
 
   /** The only disk for which `isLeg` holds; null: there is none, or several. */
-  async find(wanted: WantedDisk, isLeg: (found: FoundLeg) => boolean): Promise<PluggedDisk | null> {
+  async find(wanted: WantedDisk, isLeg: (found: FoundLeg) => boolean): Promise<DiskAtPath | null> {
+    const [only = null, ...others] = await this.findAll(wanted, isLeg);
+    return others.length === 0 ? only : null;
+  }
+
+  async findAll(wanted: WantedDisk, isLeg: (found: FoundLeg) => boolean): Promise<DiskAtPath[]> {
     const before = this.#seen;
     this.#seen = new Map();
     const disks = listDisks().filter(
@@ -145,8 +144,7 @@ export class DiskSearch {
       const path = findPathOf(disk.stat.rdev, wanted.path) ?? disk.path;
       return isLeg(found) ? [{ path, found }] : [];
     });
-    const [only = null, ...others] = (await Promise.all(examined)).flat();
-    return others.length === 0 ? only : null;
+    return (await Promise.all(examined)).flat();
   }
 }
 

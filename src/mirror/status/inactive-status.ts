@@ -101,6 +101,7 @@ function observeInactive(
     needsAllLegs: tryOrNull(() => readSettings(paths, definition).degraded) === 'no',
     staleLegs,
     contestedLegs: facts.contestedLegs,
+    ambiguousLegs: facts.ambiguousLegs,
     touchedLegs: facts.touched?.legs ?? [],
     canServe: legs.canServe && !lostData?.isBackupNewest,
     lostData,

@@ -211,8 +211,8 @@ export class ActiveFileStore implements ActiveStore {
     if (found === null) return null;
     const { stateFile } = this.#files;
     const verdict = judgeLeg(stateFile, stateFile.legs[leg] ?? null, found);
-    const { service } = judgeReturn(this.#files, snapshot, leg, { found, verdict });
-    return { ...verdict, service };
+    const { service, mayBeComplete } = judgeReturn(this.#files, snapshot, leg, { found, verdict });
+    return { ...verdict, service, mayBeComplete };
   }
 
   async readStatus(): Promise<StoreStatus> {

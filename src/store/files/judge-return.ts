@@ -8,6 +8,7 @@ import {
   type Claim,
   claimOf,
   findLookalikes,
+  mayBeCompleteTwin,
   mayServe,
   type Service,
 } from '../../engine/identity/may-serve.ts';
@@ -36,6 +37,8 @@ export interface ReturnJudgement {
   readonly service: Service;
   /** The absent legs that the disk may be instead. */
   readonly lookalikes: readonly number[];
+  /** The leg has missed writes, but the disk may be that of one which has not. */
+  readonly mayBeComplete: boolean;
 }
 
 /** `verdict`: of judge-leg.ts, about `found` and the record of `leg`. */
@@ -53,6 +56,7 @@ export function judgeReturn(
   return {
     service: judgeClaim(table, snapshot, leg, claim),
     lookalikes: lookalikes.map((record) => stateFile.legs.indexOf(record)),
+    mayBeComplete: mayBeCompleteTwin(known, lookalikes),
   };
 }
 

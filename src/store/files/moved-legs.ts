@@ -16,6 +16,13 @@ import {
   judgeLeg,
 } from '../../engine/identity/judge-leg.ts';
 import {
+  type DiskAtPath,
+  FIT,
+  fitOf,
+  matchDisks,
+  type SoughtLeg,
+} from '../../engine/identity/match-disks.ts';
+import {
   findPlaces,
   followOfflineLegs,
   recognizeLegs,
@@ -29,7 +36,7 @@ import {
 } from '../../legs/examine-legs.ts';
 import {
   findDiskByIdentity,
-  findRenamedDisk,
+  findRenamedDisks,
   isOfDisk,
 } from '../../legs/identity/renamed-disks.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
@@ -174,13 +181,20 @@ async function followRecords(
   const found = places.map((place) => atPaths[place] ?? null);
   const online = found.map((one, leg) => (legs[leg]?.offline ? null : one));
   const { verdicts } = recognizeLegs(definition, followed, online, found);
+  const sought: SoughtLeg[] = [];
   for (const [leg, record] of followed.legs.entries()) {
     const verdict = verdicts[leg];
     const isThere = verdict && (isProved(verdict) || verdict.evidence === 'enclosure');
     if (isThere || legs[leg]?.offline || !isOfDisk(record)) continue;
-    const to = await findRenamedDisk(stored, followed, record);
-    if (to === null || definition.legs.some((one) => isSameLeg(one, to))) continue;
-    definition = withExchange(definition, record, to);
+    const isFree = ({ path }: DiskAtPath): boolean =>
+      !legs.some((one) => isSameLeg(one, { path, offsetBytes: record.offsetBytes }));
+    const disks = await findRenamedDisks(stored, followed, record);
+    sought.push({ record, disks: disks.filter(isFree) });
+  }
+  const matched = matchDisks(followed, sought);
+  for (const { record } of sought) {
+    const path = matched.get(record.uuid)?.path;
+    if (path !== undefined) definition = withExchange(definition, record, { ...record, path });
   }
   return definition;
 }
@@ -248,8 +262,8 @@ export async function recognizeLegAt(
   if (stateFile === null) return null;
   const [found] = await findOnlineLegs({ ...definition, legs: [place] });
   if (!found) return null;
-  const { uuid, sizeBytes } = definition;
-  const record = stateFile.legs.find((known) => isLegOf(uuid, known, found)) ?? null;
+  const { sizeBytes } = definition;
+  const record = await findRecordOf(definition, stateFile, { path: place.path, found });
   const verdict = judgeLeg(stateFile, record, found);
   if (record === null) {
     return verdict.kind === 'diverged' ? { leg: null, verdict, isInPlace: false } : null;
@@ -267,6 +281,33 @@ export async function recognizeLegAt(
   // Stamps change between two looks while a daemon writes; it compares with the open file instead.
   if (!isInPlace || isActive) return { leg, verdict, isInPlace };
   return { leg, verdict: compareWithOriginal(verdict, found, original), isInPlace };
+}
+
+/** Of several legs with one serial number, a disk is the one that it may be, and that has no other disk. */
+async function findRecordOf(
+  { uuid, sizeBytes }: MirrorDefinition,
+  stateFile: StateFile,
+  disk: DiskAtPath,
+): Promise<LegRecord | null> {
+  const records = stateFile.legs.filter((known) => isLegOf(uuid, known, disk.found));
+  if (records.length < 2) return records[0] ?? null;
+  const atPaths = await findOnlineLegs({ legs: records, sizeBytes });
+  const ranked = records.map((record, index) => {
+    const [found, { path }] = [atPaths[index], record];
+    const hasOther = found && path !== disk.path && isLegOf(uuid, record, found);
+    const otherFit = hasOther ? fitOf(stateFile, record, { path, found }) : FIT.contradicted;
+    const fit = fitOf(stateFile, record, disk);
+    const objections = [
+      fit > FIT.unwatched,
+      otherFit <= FIT.unwatched,
+      fit === FIT.contradicted,
+      otherFit < FIT.contradicted,
+      record.missesSince !== null,
+    ];
+    // Each objection outweighs all later ones.
+    return { record, rank: objections.reduce((sum, holds) => 2 * sum + Number(holds), 0) };
+  });
+  return ranked.sort((one, other) => one.rank - other.rank)[0]?.record ?? null;
 }
 
 /** After a crash no stamp is recorded, and a file in a snapshot has the identity of its original. */

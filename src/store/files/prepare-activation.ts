@@ -15,7 +15,11 @@ import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { type ActiveTable, createTable } from '../../daemon/active-table.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
-import { hasOwnLabel, planActivation } from '../../engine/activation/activation-plan.ts';
+import {
+  actionIfMoved,
+  hasOwnLabel,
+  planActivation,
+} from '../../engine/activation/activation-plan.ts';
 import { createStateFile } from '../../engine/activation/record-order.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import { lineAtActivation } from '../../engine/changes/last-backup.ts';
@@ -58,7 +62,6 @@ import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { formatLossOfSums } from '../../status/damage-advice.ts';
-import { actionIfMoved } from '../../status/leg-problem.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { degradedError } from '../refuse-degraded.ts';

@@ -121,6 +121,7 @@ async function readAsDefined(
     storedDefinition: followed.stored?.definition,
     divergences: findDivergences(recognized, found),
     contestedLegs: plan.ok ? findContestedLegs(definition, plan.value.verdicts, losses) : [],
+    ambiguousLegs: recognized.ambiguous,
     faults: faults.map((fault, leg) => fault ?? causes.get(leg) ?? null),
     changedLegs: [...foreign.keys()],
     withoutPrimary: plan.ok && faults[plan.value.primary] ? adviseWithoutPrimary(known) : [],

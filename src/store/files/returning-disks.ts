@@ -22,6 +22,7 @@ import { legIndex } from '../../core/units.ts';
 import type { StoreHost } from '../../daemon/active-store.ts';
 import { renamedNotice } from '../../daemon/events/event-text.ts';
 import { type FoundLeg, isLegOf, judgeLeg } from '../../engine/identity/judge-leg.ts';
+import { type DiskAtPath, matchDisks, type SoughtLeg } from '../../engine/identity/match-disks.ts';
 import { claimOfServed, isServing } from '../../engine/identity/may-serve.ts';
 import { identityOf } from '../../io/identity/device-identity.ts';
 import { isGone } from '../../io/identity/disk.ts';
@@ -29,12 +30,7 @@ import { DEVICE_ERRORS } from '../../io/open/dead-device.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../../io/open/open-device.ts';
 import { codeOf } from '../../io/syscalls/io-error.ts';
 import { within } from '../../io/timers.ts';
-import {
-  DiskSearch,
-  findPathOf,
-  isOfDisk,
-  type PluggedDisk,
-} from '../../legs/identity/renamed-disks.ts';
+import { DiskSearch, findPathOf, isOfDisk } from '../../legs/identity/renamed-disks.ts';
 import { ReturnPauses } from '../../legs/identity/return-pauses.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { deviceRequests, returnsByItself } from '../../legs/open-legs.ts';
@@ -66,14 +62,17 @@ interface Judged extends ReturnJudgement {
   readonly isNeeded: boolean;
 }
 
-/** The disk of an absent leg. */
-interface Candidate extends Judged {
-  readonly uuid: string;
-  readonly disk: PluggedDisk;
+interface AbsentDisk extends SoughtLeg {
   /** Requests wait for it. */
   readonly isAwaited: boolean;
   /** The pause for a disk that keeps leaving is over. */
   readonly isDue: boolean;
+}
+
+/** The disk of an absent leg. */
+interface Candidate extends Judged, Pick<AbsentDisk, 'isAwaited' | 'isDue'> {
+  readonly uuid: string;
+  readonly disk: DiskAtPath;
 }
 
 export class ReturningDisks {
@@ -101,8 +100,7 @@ export class ReturningDisks {
   async #lookAtAll(): Promise<void> {
     const records = this.#files.stateFile.legs;
     const uuids = records.filter(isOfDisk).map(({ uuid }) => uuid);
-    const candidates: Candidate[] = [];
-    for (const uuid of uuids) candidates.push(...(await this.#findDisk(uuid)));
+    const candidates = await this.#findCandidates(uuids);
     // Those that are beyond doubt come first, so that they are the source for the others.
     const rankOf = ({ service, uuid }: Candidate): number =>
       2 * Number(service !== 'serves') + Number(!this.#isPrimary(uuid));
@@ -150,8 +148,22 @@ export class ReturningDisks {
     await this.#files.changeStamp(uuid, (stamp) => (stamp === REPEATING ? null : stamp));
   }
 
-  /** Empty unless the leg is absent, and its disk is plugged in. */
-  async #findDisk(uuid: string): Promise<Candidate[]> {
+  async #findCandidates(uuids: readonly string[]): Promise<Candidate[]> {
+    const absent: AbsentDisk[] = [];
+    for (const uuid of uuids) absent.push(...(await this.#search(uuid)));
+    const matched = matchDisks(this.#files.stateFile, absent);
+    const candidates: Candidate[] = [];
+    for (const { record, isAwaited, isDue } of absent) {
+      const { uuid } = record;
+      const disk = matched.get(uuid);
+      const judged = disk && (await this.#judge(uuid, disk.found));
+      if (judged) candidates.push({ uuid, disk, isAwaited, isDue, ...judged });
+    }
+    return candidates;
+  }
+
+  /** Empty unless the leg is absent. */
+  async #search(uuid: string): Promise<AbsentDisk[]> {
     const leg = this.#find(uuid);
     if (leg === null || (leg.missing === null && !isGone(leg.device))) return [];
     const absence = this.#absences.get(uuid) ?? {
@@ -167,10 +179,8 @@ export class ReturningDisks {
     const { uuid: mirror, sizeBytes } = this.#files.table.definition;
     const isLeg = (found: FoundLeg): boolean =>
       isLegOf(mirror, record, found) && !this.#isOtherLeg(uuid, found);
-    const disk = await absence.search.find({ ...record, sizeBytes }, isLeg);
-    const judged = disk && (await this.#judge(uuid, disk.found));
-    if (disk === null || judged === null) return [];
-    return [{ uuid, disk, isAwaited: state === 'awaited', isDue, ...judged }];
+    const disks = await absence.search.findAll({ ...record, sizeBytes }, isLeg);
+    return [{ record, disks, isAwaited: state === 'awaited', isDue }];
   }
 
   /** Enclosures of one model may have one identity. */
@@ -278,7 +288,7 @@ export class ReturningDisks {
     return disk?.isAwaited ? 'awaited' : 'out';
   }
 
-  async #putBack(uuid: string, disk: PluggedDisk, judged: Judged): Promise<void> {
+  async #putBack(uuid: string, disk: DiskAtPath, judged: Judged): Promise<void> {
     const leg = this.#find(uuid);
     if (leg === null) return;
     const { table, isReadOnly } = this.#files;

@@ -34,6 +34,10 @@ export const SETUPS = {
   etcd: { legs: 'etcd' },
   'SATA without labels': { isBare: true },
   'USB without labels': { facts: { bus: 'usb' }, isBare: true },
+  'USB with one serial number, without labels': {
+    facts: { bus: 'usb', serial: '0123456789ABCDEF' },
+    isBare: true,
+  },
   'leg serve without labels': { legs: 'served', isBare: true },
   'etcd without labels': { legs: 'etcd', isBare: true },
 } satisfies Record<string, Setup>;

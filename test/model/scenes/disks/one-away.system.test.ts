@@ -20,7 +20,7 @@ import {
 beforeEach(bootNewMachine);
 
 /** Any disk fits into a USB enclosure, so one without a label needs `leg clear`. */
-const RECOGNIZED = Object.keys(SETUPS).filter((name) => name !== 'USB without labels');
+const RECOGNIZED = Object.keys(SETUPS).filter((name) => !/^USB.* without labels/.test(name));
 
 test.each(RECOGNIZED as SetupName[])(
   '%s: a disk returns by itself under another name, and gets only what it has missed',
