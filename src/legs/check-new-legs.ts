@@ -66,7 +66,9 @@ async function ofRemote(uri: string): Promise<string | null> {
   const answer = await readRemoteLeg(uri).catch(expected);
   if (answer instanceof Error) return null;
   if (answer.report !== null) {
-    return isTemporary(answer.report.found.identity) ? NO_SERIAL_NUMBER : null;
+    const { labelObstacle, found } = answer.report;
+    if (labelObstacle !== null) return describeObstacle(SERVED[labelObstacle], found.identity);
+    return isTemporary(found.identity) ? NO_SERIAL_NUMBER : null;
   }
   return `is on a server that stores no label, so other or older data of the same size at this address is not noticed; to avoid that, serve it with mirrorctl leg serve; ${KEEP_STATE}`;
 }
@@ -78,17 +80,19 @@ function ofLocal({ path: file, offsetBytes, lengthBytes }: LegExtent): string | 
   const obstacle = peekDevice(file, 'r', (device) =>
     findLabelObstacle({ ...device, offsetBytes, lengthBytes }),
   );
-  if (obstacle !== null) return describeObstacle(obstacle, identity);
+  if (obstacle !== null) return describeObstacle(OBSTACLES[obstacle], identity);
   return isTemporary(identity) ? NO_SERIAL_NUMBER : null;
 }
 
 function ofNewFile(directory: string): string | null {
   const stat = statOf(directory);
   if (stat === null || hasAttributes(directory)) return null;
-  return describeObstacle('fileSystem', fileIdentity(stat));
+  return describeObstacle(OBSTACLES.fileSystem, fileIdentity(stat));
 }
 
-const OBSTACLES: Readonly<Record<LabelObstacle, readonly [cause: string, remedy: string]>> = {
+type ObstacleWords = readonly [cause: string, remedy: string];
+
+const OBSTACLES: Readonly<Record<LabelObstacle, ObstacleWords>> = {
   fileSystem: ['its file system has no extended attributes', 'use one such as ext4 or XFS'],
   offset: ['it does not start at the beginning of the disk', 'use a partition'],
   diskFull: ['the mirror fills the disk', 'use a disk that is 4 KiB larger than the mirror'],
@@ -98,8 +102,16 @@ const OBSTACLES: Readonly<Record<LabelObstacle, readonly [cause: string, remedy:
   ],
 };
 
-function describeObstacle(obstacle: LabelObstacle, identity: string | null): string {
-  const [cause, remedy] = OBSTACLES[obstacle];
+/** A server keeps the label behind what it serves, however small the mirror is. */
+const SERVED: Readonly<Record<LabelObstacle, ObstacleWords>> = {
+  ...OBSTACLES,
+  diskFull: [
+    'its server offers the whole disk',
+    'serve an empty disk, with a --size that leaves its last 4 KiB free',
+  ],
+};
+
+function describeObstacle([cause, remedy]: ObstacleWords, identity: string | null): string {
   const lack = `has no place for a label (${cause})`;
   return `${lack}${describeConsequence(identity)}; to avoid that, ${remedy}; ${KEEP_STATE}`;
 }

@@ -59,6 +59,8 @@ const reader = object(
     reservesLabel: flag,
     /** The stamps of an enlarged disk before and after the server moved its label. */
     labelMove: optional(object({ from: nullable(text), to: nullable(text) })),
+    /** Names the leg and activation of the last label that a mirror has sent, if there was no place for it. */
+    sentLabel: optional(text),
     /**
      * A loop device can write to the leg. With `label`: it may have done so, and no mirror has replaced
      * that label since (legs/server/served-leg-watch.ts). A change while the leg was not served is
@@ -69,7 +71,7 @@ const reader = object(
   'refuse',
 );
 type Stored = ValueOf<typeof reader>;
-type OptionalKey = 'seen' | 'labelMove' | 'connection' | 'absence';
+type OptionalKey = 'seen' | 'labelMove' | 'sentLabel' | 'connection' | 'absence';
 export type ServedLeg = Omit<Stored, OptionalKey | 'otherUse'> &
   Partial<Pick<Stored, OptionalKey>> & {
     readonly otherUse?: (OtherUse & { readonly label?: string | undefined }) | undefined;

@@ -123,6 +123,8 @@ const legReport = object({
   finding: withDefault(legFinding, NOTHING_FOUND),
   /** Undetermined while a client uses the leg. */
   content: deviceContent,
+  /** Why the leg can have no label. Null: it can, a client uses it, or the server is older than this key. */
+  labelObstacle: withDefault(nullable(oneOf('fileSystem', 'offset', 'diskFull', 'endInUse')), null),
   /** The errno, if no sample of the disk can be read. It is not tried while a client uses the leg. */
   readError: withDefault(nullable(text), null),
 });

@@ -12,7 +12,7 @@ import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import type { EtcdClient } from '../../cluster/etcd/etcd-client.ts';
-import { MirrorError } from '../../core/errors.ts';
+import { MirrorError, tryOrNull } from '../../core/errors.ts';
 import {
   LABEL_MS_MAX,
   SERVER_DRAIN_MS_MAX,
@@ -33,6 +33,7 @@ import { type DeviceContent, readContent } from '../../io/identity/device-conten
 import { readBootId } from '../../io/identity/device-identity.ts';
 import { isGone, nameOfDisk } from '../../io/identity/disk.ts';
 import {
+  findLabelObstacle,
   fitLabelSync,
   type LegRange,
   labelPosition,
@@ -70,6 +71,7 @@ import { LabelExport } from './label-export.ts';
 import { LegGuard, type SeenLog } from './run-node-fencing.ts';
 import { type DiskReturn, type KnownLabels, ServedDisk } from './served-disk.ts';
 import { keyOf, ServedLegWatch } from './served-leg-watch.ts';
+import { OTHER_PROGRAM } from './served-records.ts';
 
 export interface LegServerOptions {
   /** See `legPaths`. */
@@ -84,8 +86,6 @@ export interface LegServerOptions {
   readonly direct?: boolean;
 }
 
-/** The owner of a leg that was changed. Its `seen` is still that of the previous `id`. */
-const OTHER_PROGRAM = 'another program';
 const DISK_FAILED: ExportRefusal = { refusal: 'its disk has failed', outage: 'failed' };
 const DISK_AWAY: ExportRefusal = { refusal: 'its disk is away', outage: 'away' };
 
@@ -131,7 +131,7 @@ export class LegServer {
     const next = nextState(before, bootId, device, sizeBytes);
     this.sizeBytes = next.sizeBytes;
     const isSameMedium = before !== null && isSameIdentity(before.identity, next.identity);
-    this.#state = isSameMedium ? { ...next, otherUse: this.#findOtherUse(before, next) } : next;
+    this.#state = isSameMedium ? this.#carryOver(before, next) : next;
     writeServedLeg(paths, name, this.#state);
     this.#dataPath = openPath({ backend: 'auto', direct });
     const leg = legOn(device, this.sizeBytes, direct);
@@ -159,11 +159,7 @@ export class LegServer {
       offerLabel: (offered) => {
         this.#labels = { ...this.#labels, offered };
       },
-      noteLabel: (label, isWritten) => {
-        this.#watch.noteLabel(label);
-        // A disk that has left has no place for a label either, but may have got the previous offer.
-        if (isWritten) this.#labels = { written: label, offered: null };
-      },
+      noteLabel: (label, isWritten) => this.#noteLabel(label, isWritten),
     });
     this.#exports = new LegExports(data, labels, (owner) => {
       if (owner !== this.#state.owner) this.#becomeData(randomUUID(), owner);
@@ -177,6 +173,15 @@ export class LegServer {
     this.#dataPath.restWhile(() => this.#guard === null && this.#idleness.isIdle);
     this.#disk?.run(this.#idleness).catch(this.#failure.reject);
     if (options.etcd?.access.isOfCluster) void this.#lookAfter(options.etcd);
+  }
+
+  #noteLabel(label: LegLabel | null, isWritten: boolean): void {
+    this.#watch.noteLabel(label);
+    // A disk that has left has no place for a label either, but may have got the previous offer.
+    if (isWritten) this.#labels = { written: label, offered: null };
+    // A mirror keeps sending it, also to a leg that it has taken out, and that must not pass for a decision.
+    const sentLabel = isWritten ? undefined : keyOf(label);
+    if (sentLabel !== this.#state.sentLabel) this.#record({ ...this.#state, sentLabel });
   }
 
   #followDisk(backend: Backend): ServedDisk {
@@ -221,12 +226,16 @@ export class LegServer {
     await new EtcdUpkeep(etcd, (text) => this.onUpkeep(text)).run();
   }
 
+  #carryOver(before: ServedLeg, next: ServedLeg): ServedLeg {
+    return { ...next, sentLabel: before.sentLabel, otherUse: this.#findOtherUse(before, next) };
+  }
+
   /** A shared log needs no record of a change between two servers: it knows the leg by its `id`. */
-  #findOtherUse({ id, otherUse }: ServedLeg, next: ServedLeg): ServedLeg['otherUse'] {
+  #findOtherUse({ id, otherUse, sentLabel }: ServedLeg, next: ServedLeg): ServedLeg['otherUse'] {
     if (this.#options.etcd) return otherUse?.by === OTHER_PROGRAM ? undefined : otherUse;
     if (next.id === id || next.owner !== OTHER_PROGRAM) return otherUse;
     const { label } = unlessFailing(() => recognizeDevice(this.#range));
-    return otherUse ?? { by: OTHER_PROGRAM, isSure: false, label: keyOf(label) };
+    return otherUse ?? { by: OTHER_PROGRAM, isSure: false, label: sentLabel ?? keyOf(label) };
   }
 
   #startGuard(etcd: EtcdClient): LegGuard {
@@ -250,7 +259,7 @@ export class LegServer {
       isGuarded: this.#guard !== null,
       stored: () => this.#state.otherUse,
       store: (otherUse) => this.#record({ ...this.#state, otherUse }),
-      label: () => unlessFailing(() => this.#examine()).label,
+      labelKey: () => this.#state.sentLabel ?? keyOf(unlessFailing(() => this.#examine()).label),
       disown: () => {
         this.#becomeData(
           randomUUID(),
@@ -441,8 +450,14 @@ export class LegServer {
       found,
       finding: this.#watch.finding,
       content,
+      labelObstacle: this.#findLabelObstacle(found.label),
       readError: owner === null ? findReadError(this.#range) : null,
     };
+  }
+
+  #findLabelObstacle(label: LegLabel | null): LegReport['labelObstacle'] {
+    if (label !== null || this.#exports.owner !== null) return null;
+    return tryOrNull(() => findLabelObstacle(this.#range));
   }
 
   #beginIncarnation(): void {

@@ -24,7 +24,8 @@ interface WatchHost {
   readonly isGuarded: boolean;
   stored(): StoredUse;
   store(use: StoredUse): void;
-  label(): LegLabel | null;
+  /** The `keyOf` the label that the leg has, or would have if there were a place for it. */
+  labelKey(): string;
   /** Gives the data another `id`, and closes all connections to it. */
   disown(): void;
   report(text: string): void;
@@ -111,7 +112,7 @@ export class ServedLegWatch {
     // First, so that a server that is killed now begins again here.
     host.store({ by, isSure });
     host.disown();
-    const label = this.#sentLabel ?? keyOf(host.label());
+    const label = this.#sentLabel ?? host.labelKey();
     host.store(host.isGuarded ? undefined : { by, isSure, label });
     host.report(`${this.device.path} ${isSure ? 'was' : 'may have been'} written through ${by}`);
   }

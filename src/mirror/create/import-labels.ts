@@ -40,6 +40,7 @@ import { LACKS } from '../../status/leg-problem.ts';
 import { type PlannedCreation, prepareCreation } from './create-mirror.ts';
 import { explainMdMember } from './md-member.ts';
 import type { CreateOptions } from './plan-mirror.ts';
+import { adviseWithoutLabel } from './unlabelled-legs.ts';
 import {
   type ImportedFacts,
   isRecorded,
@@ -129,10 +130,13 @@ async function readLegs(
 ): Promise<LabelledLeg[]> {
   const legs = await Promise.all(places.map(readLabel)).catch(expected);
   if (legs instanceof MirrorError) {
-    if (stored === null) throw legs;
+    const advice = await adviseWithoutLabel(paths, name, places, stored?.definition ?? null);
+    if (stored === null) {
+      throw advice === null ? legs : new MirrorError(legs.code, legs.message, legs.facts, advice);
+    }
     // Scripts go by this code when they import a mirror only if it is missing.
     const message = `mirror ${name} already exists, and ${legs.message}`;
-    const hint = [
+    const hint = advice ?? [
       step('use another name'),
       step('to look for newer legs: ', command`mirrorctl scan`),
     ];

@@ -24,8 +24,10 @@ import type { OpenDevice } from '../../io/open/open-device.ts';
 import { identifyLog } from '../../legs/identity/lost-log.ts';
 import type { HeldLeg } from '../../legs/leg.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
+import { recordLocalUse } from '../../legs/server/served-records.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
+import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { formatProtections } from '../../schema/settings/protections.ts';
 import { flushedHead, withHead } from '../../schema/stamp-notes.ts';
@@ -276,6 +278,7 @@ export class StateAndLabels {
     labels: ReadonlyMap<LegIndex, LegLabel>,
     online?: readonly number[],
   ): Promise<readonly LegIndex[]> {
+    this.#recordLocalUse();
     const protections = formatProtections(this.findProtections(), this.stateFile);
     const written = await Promise.all(
       [...labels].map(async ([leg, label]) => {
@@ -286,6 +289,14 @@ export class StateAndLabels {
       }),
     );
     return written.flat();
+  }
+
+  /** Like a label, this tells the mirror of another machine that its leg has been used here. */
+  #recordLocalUse(): void {
+    for (const [leg, { path }] of this.table.definition.legs.entries()) {
+      if (isNbdUri(path) || this.isAbsent(leg)) continue;
+      recordLocalUse(this.paths, this.stateFile.legs[leg]?.identity ?? null);
+    }
   }
 
   heldLeg(leg: number, { definition, devices } = this.table): HeldLeg {

@@ -14,7 +14,9 @@ import {
   fs,
   KIB,
   MIB,
+  overwrite,
   pass,
+  poll,
   scratchDirectory,
   stage,
 } from '../support/stage.ts';
@@ -405,6 +407,125 @@ describe('after a failover', () => {
     await third.do('deactivate m');
     expect(await third.read()).toBe(value);
     expect(fs.readFileSync(first.file(lost))[0]).toBe(value);
+  });
+});
+
+describe('a served disk without a label', () => {
+  /** Beyond the first bytes of a disk, by which a server notices a mount. */
+  const FAR = 1536 * KIB;
+  type Host = ReturnType<typeof hostIn>;
+
+  /** The disk is not empty, so its server offers all of it. */
+  async function createMirror() {
+    const directory = scratchDirectory();
+    const [first, second] = [hostIn(directory), hostIn(directory, 'server')];
+    const disk = new ModelDisk({ sizeBytes: 2 * MIB });
+    overwrite(disk.path, 0, 'used');
+    const server = await new ModelLeg(disk.path, [], directory).start();
+    const notes = await first.errorOf(`create m a ${server.uri} --size 2M --source a --yes`);
+    await first.do('set m degraded=no');
+    return { first, second, disk, server, notes };
+  }
+
+  /** Returns the value that the active mirror had before. */
+  async function replaceValue({ mirror }: Host, value: number) {
+    await mirror.inSync();
+    const client = await mirror.connect();
+    const [before] = await client.read(FAR, BLOCK);
+    await client.write(FAR, new Uint8Array(BLOCK).fill(value));
+    await client.flush();
+    client.close();
+    return before;
+  }
+
+  /** Runs the first command that the refusal of `line` advises. */
+  async function followRefusal(host: Host, line: string) {
+    const advised = /mirrorctl ([^;\n]*)/.exec(await host.errorOf(line))?.[1] ?? '';
+    await host.do(`${advised.replaceAll("'", '')} --yes`);
+  }
+
+  test('is named by create and leg add', async () => {
+    const { first, server, notes } = await createMirror();
+    const warning = `leg ${server.uri} has no place for a label`;
+    expect(notes).toContain(warning);
+    await first.do(`leg remove m ${server.uri} --yes`);
+    expect(await first.errorOf(`leg add m ${server.uri} --yes`)).toContain(warning);
+  });
+
+  test.each([
+    ['was deactivated', (first: Host) => first.do('deactivate m')],
+    ['has crashed', (first: Host) => first.mirror.kill()],
+  ])('keeps a machine that %s from serving old data after a failover', async (_, stop) => {
+    const { first, second, disk, server } = await createMirror();
+    await first.mirror.activate();
+    await replaceValue(first, OLD);
+    await stop(first);
+    await server.kill('SIGTERM');
+    await second.do(`create m ${disk.path} --source ${disk.path}`);
+    await second.mirror.activate();
+    await replaceValue(second, NEW);
+    await second.do('deactivate m');
+    await second.do('remove m --yes');
+    await reboot(disk);
+    await server.start();
+    expect(await first.errorOf('activate m --detach')).toContain('LEG_CHANGED');
+    expect((await first.mirror.status()).verdict.safety).not.toBe('safe');
+  });
+
+  /** The first machine has kept running, and finds the writes of the second one. */
+  async function failOverBesideFirst() {
+    const { first, second, disk, server } = await createMirror();
+    await first.mirror.activate();
+    await replaceValue(first, OLD);
+    await server.kill('SIGTERM');
+    await followRefusal(second, `import m ${disk.path}`);
+    await second.mirror.activate();
+    await replaceValue(second, NEW);
+    await second.do('deactivate m');
+    await server.start();
+    await poll(() => first.do('status m')).toContain('two versions');
+    return { first, server };
+  }
+
+  test('is overwritten after leg clear, and then counts as unchanged', async () => {
+    const { first } = await failOverBesideFirst();
+    await first.do('leg clear m 1 --yes');
+    expect(await replaceValue(first, OTHER)).toBe(OLD);
+    await first.mirror.kill();
+    await first.mirror.activate();
+    expect(await replaceValue(first, OLD)).toBe(OTHER);
+  });
+
+  test('keeps the writes of a failover when the first machine has kept running', async () => {
+    const { first, server } = await failOverBesideFirst();
+    // The mirror offers a label to the leg with each write of its state file.
+    await first.do('deactivate m --yes');
+    expect(await first.errorOf('activate m --detach')).toContain('the only copy of some writes');
+    await followRefusal(first, `import m a ${server.uri}`);
+    expect(await replaceValue(first, OTHER)).toBe(NEW);
+  });
+
+  test('fails over, back, and over again by the advice of import', async () => {
+    const { first, second, disk, server } = await createMirror();
+    await first.mirror.activate();
+    await replaceValue(first, OLD);
+    await first.mirror.kill();
+    await server.kill();
+    await followRefusal(second, `import m ${disk.path}`);
+    await second.mirror.activate();
+    expect(await replaceValue(second, NEW)).toBe(OLD);
+    await second.do('deactivate m');
+    await reboot(disk);
+    await server.start();
+    await followRefusal(first, `import m a ${server.uri}`);
+    expect(await replaceValue(first, OTHER)).toBe(NEW);
+    await first.do('deactivate m');
+    await reboot(disk);
+    await server.start();
+    expect(await first.errorOf('activate m -n')).toContain('nothing to copy');
+    await server.kill('SIGTERM');
+    await followRefusal(second, `import m ${disk.path}`);
+    expect(await replaceValue(second, OLD)).toBe(OTHER);
   });
 });
 

@@ -1,0 +1,51 @@
+/**
+ * The records of this machine's leg servers, for a mirror that uses one of their files or disks
+ * directly, as after a failover. A leg without a label cannot show that use itself, and its count of
+ * writes ends at a restart. So the mirror notes it in the record, and the next server reports it.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { attempt } from '../../core/errors.ts';
+import { isSameIdentity } from '../../engine/identity/judge-leg.ts';
+import { listMirrors } from '../../state-dir/definition-file.ts';
+import { findDaemon } from '../../state-dir/mirror-lock.ts';
+import { legPaths, type StatePaths } from '../../state-dir/paths.ts';
+import { readServedLeg, type ServedLeg, writeServedLeg } from '../../state-dir/served-leg-file.ts';
+
+/** The owner of a leg that was changed. Its `seen` is still that of the previous `id`. */
+export const OTHER_PROGRAM = 'another program';
+
+interface ServedRecord {
+  readonly name: string;
+  readonly leg: ServedLeg;
+}
+
+/** Of the servers that have served this file or disk. No server starts from a record that cannot be read. */
+export function findServedRecords(paths: StatePaths, identity: string | null): ServedRecord[] {
+  const names = attempt(() => listMirrors(legPaths(paths)));
+  if (identity === null || !names.ok) return [];
+  return names.value.flatMap((name) => {
+    const read = attempt(() => readServedLeg(legPaths(paths), name));
+    const leg = read.ok ? read.value : null;
+    return leg !== null && isSameIdentity(leg.identity, identity) ? [{ name, leg }] : [];
+  });
+}
+
+/**
+ * Leaves the records as a server would that has found its leg changed. Durable when it returns.
+ * Throws STATE_WRITE_FAILED.
+ */
+export function recordLocalUse(paths: StatePaths, identity: string | null): void {
+  for (const { name, leg } of findServedRecords(paths, identity)) {
+    const isRecorded = leg.owner === OTHER_PROGRAM && leg.otherUse?.label !== undefined;
+    // A server that runs has locked its disk, so that is another one in the same enclosure.
+    if (isRecorded || findDaemon(legPaths(paths), name, 'serve') !== null) continue;
+    writeServedLeg(legPaths(paths), name, {
+      ...leg,
+      id: randomUUID(),
+      life: randomUUID(),
+      owner: OTHER_PROGRAM,
+      otherUse: { by: OTHER_PROGRAM, isSure: false, label: leg.sentLabel ?? '' },
+    });
+  }
+}
