@@ -54,7 +54,13 @@ export function readCheckAtNewPaths(
   present: MirrorDefinition,
 ): CheckFile {
   const { report, error } = readCheckFile(paths, stored);
-  return { report: report && { ...report, legs: present.legs.map(({ path }) => path) }, error };
+  if (report === null) return { report, error };
+  const legs = present.legs.map(({ path }) => path);
+  const imported = report.imported && {
+    ...report.imported,
+    voters: report.imported.voters.map((path) => legs[report.legs.indexOf(path)] ?? path),
+  };
+  return { report: { ...report, legs, imported }, error };
 }
 
 /** The regions in which checks have left the legs different, or have yet to compare them. */

@@ -90,6 +90,22 @@ test('the report of a check follows the disks', async () => {
   expect(report).toMatchObject({ legs: [first.path, second.path, wrong.path], differing: [2, 1] });
 });
 
+test('the comparison of imported USB disks, and who may vote in it, follow their names', async () => {
+  const disks = [0, 1].map(() => new ModelDisk({ sizeBytes: 2 * MIB, bus: 'usb' }));
+  await (await used(disks, '--region-size', '512K')).do('deactivate', 'm');
+  const imported = new ModelMirror(scratchDirectory(), []);
+  await imported.do('import', 'm', ...disks.map(({ path }) => path));
+  const file = `${imported.stateDir}/m.check`;
+  const read = () => JSON.parse(fs.readFileSync(file, 'utf8'));
+  // The labels give no leg a vote, unlike the metadata of an array.
+  const comparison = { ...read().imported, voters: [disks[0].path] };
+  fs.writeFileSync(file, JSON.stringify({ ...read(), imported: comparison }));
+  for (const disk of disks) await disk.unplug();
+  const legs = [disks[0].plug('/dev/sdd'), disks[1].plug('/dev/sdc')];
+  await imported.do('leg', 'clear', 'm', '1');
+  expect(read()).toMatchObject({ legs, imported: { uncompared: [0, 3], voters: [legs[0]] } });
+});
+
 test('the source follows its disk before the first activation', async () => {
   const [source, blank] = newDisks(2);
   source.medium.bytes.set(DATA, FAR);
