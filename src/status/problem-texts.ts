@@ -472,8 +472,21 @@ function activateIfLegIsGone(seen: Observation, repair: Attention | null): Atten
   };
 }
 
+/** The engine takes the other legs for empty, although one of them may have all data. */
+function describeLook({ definition, primary }: ActiveObservation): ProblemText {
+  const leg = definition.legs[primary ?? definition.source] as LegDefinition;
+  return {
+    status: `only leg ${leg.path} is read, as --source has asked; the others may have newer data`,
+    headline: 'Only one leg is shown',
+    action: [
+      step('when you have looked at it: ', command`mirrorctl deactivate ${definition.name}`),
+    ],
+  };
+}
+
 export function recoveryAttention(seen: ActiveObservation): ProblemText {
   const { name, legs } = seen.definition;
+  if (seen.showsOneLeg) return describeLook(seen);
   const outOfSync = formatOutOfSync(seen);
   if (seen.readOnly) {
     return {

@@ -309,8 +309,11 @@ function formatChecksums(
 }
 
 /** A leg that works may still lack most of the data. */
-export function formatRole(leg: LegStatus, { regionCount, activity }: MirrorStatus): string {
+export function formatRole(leg: LegStatus, status: MirrorStatus): string {
+  const { regionCount, activity, readOnly } = status;
   const missing = leg.state === 'alive' ? (leg.outOfSyncRegions ?? 0) : 0;
+  // While one leg is looked at, the engine counts the others as empty.
+  if (readOnly && leg.data === 'unknown' && missing === regionCount) return 'not read';
   const share = formatShare(regionCount - missing, regionCount);
   const state = leg.joining ? 'incomplete' : 'out of sync';
   const standing = leg.joining ? 'incomplete' : 'partly in sync';

@@ -117,6 +117,16 @@ test("their first bytes tell twins apart that have each other's names", async ()
   expect(await readByte(await mirror.serve(), 0)).toBe(2);
 });
 
+test('a look at the stale twin does not call the current one outdated', async () => {
+  const { mirror, plug } = await unplugTwins(FAR, 'deactivated');
+  await plug('stale');
+  await plug('current');
+  await mirror.activate('--read-only', '--source', PATHS.stale);
+  const shown = await mirror.do('status', 'm');
+  expect(shown).toContain(`only leg ${PATHS.stale} is read`);
+  expect(shown).not.toMatch(/incomplete|out of sync|not in sync/);
+});
+
 test('a twin whose start was not recorded is named with leg clear, and is not called outdated', async () => {
   const { mirror, plug } = await unplugTwins(0, 'killed before the second disk leaves');
   await plug('stale');
