@@ -8,6 +8,7 @@
 import type { ByteRange, ByteRanges } from '../core/byte-ranges.ts';
 import {
   byteRanges,
+  bytesIn,
   commonBytes,
   endOf,
   joinRanges,
@@ -96,6 +97,14 @@ export function withHeld(damage: LegDamage, range: ByteRange): LegDamage {
   const disputed = coarser(added(damage.disputed ?? NO_BYTES, [range]));
   return disputed === damage.disputed ? damage : { ...damage, disputed };
 }
+
+/** The record of a leg that was away when another one, which may lack its writes, was named the source. */
+export const heldEverywhere = (sizeBytes: number): LegDamage =>
+  withHeld(NO_DAMAGE, { offset: 0, length: sizeBytes });
+
+/** Nothing is written to such a leg: neither a copy, nor a write or discard of a client. */
+export const isHeldEverywhere = (damage: LegDamage | undefined, sizeBytes: number): boolean =>
+  bytesIn(damage?.disputed ?? NO_BYTES) >= sizeBytes;
 
 export function withoutHeld(damage: LegDamage): LegDamage {
   const { disputed, unheard } = damage;

@@ -3,6 +3,7 @@
 import { type CommandWords, command, type Step, step } from '../core/advice.ts';
 import { NO_BYTES } from '../core/byte-ranges.ts';
 import { legIndex } from '../core/units.ts';
+import { isHeldEverywhere } from '../schema/damage-record.ts';
 import { formatByteRanges } from './bytes-problem.ts';
 import { actionToGiveUp, bringBackOrGiveUp, type DamagedMirror, nameLeg } from './damage-advice.ts';
 import type { Observation } from './observation.ts';
@@ -26,14 +27,14 @@ const isLeaving = ({ definition }: Observation, leg: number): boolean =>
 export function adviseOnHeldLeg(seen: Observation): ProblemText | null {
   if (seen.source === 'store' && (!seen.plan.ok || seen.faults.some((one) => one !== null)))
     return null;
-  const { name, legs, primary } = seen.damage;
+  const { name, legs } = seen.damage;
   const { inSync } = seen.source === 'daemon' ? seen.engine : seen.syncState;
   const all = findHeldLegs(seen).filter((leg) => legs[leg]?.isOnline || isLeaving(seen, leg));
   // Clearing any leg also ends the hold of the primary, so that one comes last.
   const leg = all.find((one) => !inSync.includes(legIndex(one))) ?? all[0] ?? -1;
   const held = legs[leg];
   if (held === undefined) return null;
-  const status = formatHeld(held, leg === primary);
+  const status = formatHeld(seen, leg);
   const word = nameLeg(seen.definition, leg);
   const isDead = seen.legs[leg]?.fault === 'failed';
   if (!held.isOnline) return { status, action: bringBackOrGiveUp(name, word, isDead), leg };
@@ -87,23 +88,26 @@ export function actionToLook(seen: Observation, version: string, leg: CommandWor
 const deactivation = ({ active, definition }: Observation): CommandWords[] =>
   active ? [command`mirrorctl deactivate ${definition.name}`] : [];
 
-function formatHeld({ path, damage }: DamagedMirror['legs'][number], isPrimary: boolean): string {
+function formatHeld(seen: Observation, leg: number): string {
+  const { path, damage } = seen.damage.legs[leg] as DamagedMirror['legs'][number];
+  const isPrimary = leg === seen.damage.primary;
+  if (!isPrimary && isHeldEverywhere(damage, seen.definition.sizeBytes))
+    return `${path} has missed writes, but may have data that no other leg has, so it is not overwritten`;
   const bytes = formatByteRanges(damage.disputed ?? damage.unheard ?? NO_BYTES);
   return isPrimary
     ? `the primary ${path} was held, so other legs may have the only right version within ${bytes}`
     : `${path} has missed writes, but may have the only right version of other blocks within ${bytes}`;
 }
 
-/** The advice for a leg that is away ends its hold. One that was only taken offline can be looked at. */
+/** The advice for a leg that is away ends its hold. One that is back, or only offline, can be looked at. */
 export function withHeldLegs(found: ProblemText | null, seen: Observation): ProblemText | null {
   if (found === null) return null;
-  const { legs, primary } = seen.damage;
-  const held = legs.flatMap((one, leg) =>
-    one.damage.disputed ? formatHeld(one, leg === primary) : [],
-  );
+  const { legs } = seen.damage;
+  const held = legs.flatMap((one, leg) => (one.damage.disputed ? formatHeld(seen, leg) : []));
   const status = [found.status, ...held].join('; ');
   const { leg = -1 } = found;
-  const isAtHand = seen.canServe && seen.legs[leg]?.fault === 'offline';
+  const hasReturned = seen.source === 'daemon' && seen.legProblems[leg]?.kind === 'returned';
+  const isAtHand = seen.canServe && (hasReturned || seen.legs[leg]?.fault === 'offline');
   const action = isAtHand && legs[leg]?.damage.disputed ? chooseVersion(seen, leg) : found.action;
   return { ...found, status, action };
 }

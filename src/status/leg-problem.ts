@@ -263,10 +263,12 @@ function missingProblem(place: LegPlace, fault: LegFault | null, facts: LegFacts
 function stepToTakeBack(
   { mirror, index, path }: LegPlace,
   fault: LegFault['code'],
-  { isReadOnly, isLocalDisk, lacksSource }: LegFacts,
+  { isReadOnly, isLocalDisk, lacksSource, leg }: LegFacts,
 ): Step {
   if (fault === 'unreachable' && isNbdUri(path) && !isReadOnly)
     return step('check its server and the network; it returns by itself');
+  if (fault === 'gone' && leg.damage.disputed && !isReadOnly && !lacksSource)
+    return step('bring it back, then choose a version: ', command`mirrorctl status ${mirror}`);
   if (fault === 'gone' && isLocalDisk && !isReadOnly && !lacksSource)
     return step('connect its disk again: it returns by itself, and gets the present data');
   const remedies: Partial<Record<LegFault['code'], string>> = {

@@ -182,7 +182,7 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
   },
   'leg-held': {
     meaning:
-      'A leg has missed writes where the legs differed or were not compared, so recovery leaves it alone.',
+      'A leg has missed writes, but may have the only right version of some data, so recovery leaves it alone.',
     headline: 'LEG differs, and is left alone',
     step: 'look at the leg, then clear it or give it up',
     describe: adviseOnHeldLeg,

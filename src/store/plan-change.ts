@@ -66,6 +66,8 @@ export interface ChangeableMirror {
   refuseLegsInUse(next: MirrorDefinition): void | Promise<void>;
   /** For `clearLeg` and `moveLeg`: true if what is at `place` does not have the data of the leg. */
   isBlank(leg: LegIndex, place: LegPlace): Promise<boolean>;
+  /** True if this process has removed the device as a leg, which erases its label, and it is unchanged. */
+  isFormerLeg?(device: OpenDevice, offsetBytes: number, sizeBytes: number): boolean;
   /** The devices of `next`: its legs, then its log if that is on disk. The caller closes them. */
   openDevices(
     next: MirrorDefinition,
@@ -125,7 +127,7 @@ export async function planChange(
   const devices = await mirror.openDevices(definition, fileGrowth);
   if (isLarger) refuseLostFiles(definition, devices, fileGrowth);
   const log = devices[definition.legs.length];
-  const formerCopies = await findFormerCopies(stateFile, before, definition, devices);
+  const formerCopies = await findFormerCopies(mirror, before, definition, devices);
   const next: NextMirror = {
     formerCopies,
     before,
@@ -216,7 +218,7 @@ async function completeChange(
 
 /** `devices`: those of `next`. A leg that cannot be examined counts as new. */
 async function findFormerCopies(
-  stateFile: StateFile | null,
+  { stateFile, isFormerLeg }: ChangeableMirror,
   before: MirrorDefinition,
   next: MirrorDefinition,
   devices: readonly OpenDevice[],
@@ -233,7 +235,10 @@ async function findFormerCopies(
     if (found instanceof MirrorError) continue;
     const place = { path, offsetBytes };
     const record = stateFile.legs[before.legs.findIndex((one) => isSameLeg(one, place))];
-    if (isFormerCopy(stateFile, record, found))
+    if (
+      isFormerCopy(stateFile, record, found) ||
+      isFormerLeg?.(device, offsetBytes, next.sizeBytes)
+    )
       formerCopies.push({ ...place, identity: found.identity });
   }
   return formerCopies;

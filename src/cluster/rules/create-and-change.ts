@@ -9,6 +9,7 @@
  */
 
 import type { LegIndex } from '../../core/units.ts';
+import type { LegDamage } from '../../schema/damage-record.ts';
 import { restartedKey, unflushedKey } from './flushed-writes.ts';
 import { CHUNK_REGIONS, Chunk } from './keys-and-chunks.ts';
 import { labelKey } from './leg-proof.ts';
@@ -16,7 +17,7 @@ import { type LogSummary, unfilledKey } from './log-summary.ts';
 import type { StoredTable } from './log-view.ts';
 import { VERSIONS } from './mismatch-versions.ts';
 import { type NodeSession, putPrimary } from './node-session.ts';
-import { damageKey, RECORDS } from './shared-damage.ts';
+import { damageKey } from './shared-damage.ts';
 import { MISMATCHES } from './shared-mismatches.ts';
 import {
   all,
@@ -96,9 +97,14 @@ const putUnfilled = (leg: string): Put => ({ ...unfilledKey(leg), value: '' });
 
 /**
  * Discards what the log says about the legs: only `source` is in sync. The transaction fails while a
- * node has a session. `table` has a new generation.
+ * node has a session. `table` has a new generation. `kept`: the only records of damage afterwards, by leg.
  */
-export function resetLog(before: LogSummary, table: StoredTable, source: string): Transaction {
+export function resetLog(
+  before: LogSummary,
+  table: StoredTable,
+  source: string,
+  kept: ReadonlyMap<string, LegDamage> = new Map(),
+): Transaction {
   const others = table.legs.filter((leg) => leg !== source);
   return {
     compares: [...before.isUnchanged, isMissing(all('sess/'))],
@@ -106,10 +112,12 @@ export function resetLog(before: LogSummary, table: StoredTable, source: string)
       putTable(table),
       putPrimary({ leg: source }),
       ...others.map((leg) => ({ key: lacksFrom(leg), value: '0' })),
+      ...[...kept].map(([leg, damage]) => ({ ...damageKey(leg), value: JSON.stringify(damage) })),
     ],
     deletes: [
       ...['chunk/', 'mark/', `lacks/${source}/`, `debt/${source}/`].map(all),
-      RECORDS,
+      // etcd refuses a transaction that deletes and writes one key.
+      ...before.table.legs.filter((leg) => !kept.has(leg)).map(damageKey),
       MISMATCHES,
       VERSIONS,
     ],

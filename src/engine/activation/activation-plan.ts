@@ -8,7 +8,7 @@
  * The source is the primary in the state file, or the definition's source before the first
  * activation. If that leg is missing or blank, another one that missed no write takes over, as in a
  * running mirror. The administrator may name any leg: then everything is copied from it, and with
- * `--yes` even if it is out of sync. Whatever is unknown counts as out of sync.
+ * `--yes` even if it is out of sync. The legs that are away then are held. Whatever is unknown counts as out of sync.
  */
 
 import { type Advice, command, retry, step } from '../../core/advice.ts';
@@ -22,6 +22,7 @@ import type { LegDamage } from '../../schema/damage-record.ts';
 import {
   asSuspicion,
   damageWithin,
+  heldEverywhere,
   NO_DAMAGE,
   withUnreadable,
 } from '../../schema/damage-record.ts';
@@ -264,17 +265,40 @@ function damageOfCopy(input: PlanInput, leg: number, { disputed, unheard }: LegD
 }
 
 /**
- * A source that was named is right by definition, and the other legs are overwritten. Naming a leg
+ * True for a leg that is away while a source is named which may lack its writes. The administrator could
+ * not choose that leg, so the choice is left open until it returns. A leg that is stale itself counts too,
+ * because the state file does not say which of two stale legs has got a write.
+ */
+function mayHaveNewerData(input: PlanInput, legs: RecognizedLegs, leg: number): boolean {
+  const { definition, source, found } = input;
+  if (source === null || leg === source || found[leg] !== null) return false;
+  const records = legs.stateFile?.legs;
+  if (records === undefined) return definition.hasRun === true;
+  if (records[leg]?.damage?.disputed) return true;
+  const isInDoubt = legs.blank.includes(source) || legs.ambiguous.includes(source);
+  const hasHadWrites = definition.legs[leg]?.stage !== 'joining';
+  return hasHadWrites && (isInDoubt || records[source]?.missesSince !== null);
+}
+
+/**
+ * A source that was named is right by definition, and the legs at hand are overwritten. Naming a leg
  * does not make it readable, so its bad sectors stay recorded until the engine has read them again.
  */
+function damageBesideSource(input: PlanInput, legs: RecognizedLegs, leg: number): LegDamage {
+  const { sizeBytes } = input.definition;
+  if (mayHaveNewerData(input, legs, leg)) return heldEverywhere(sizeBytes);
+  const stored = legs.stateFile?.legs[leg]?.damage;
+  if (leg !== input.source || stored === undefined) return NO_DAMAGE;
+  return withUnreadable(NO_DAMAGE, damageWithin(stored, sizeBytes).unreadable);
+}
+
 function findDamage(input: PlanInput, legs: RecognizedLegs): LegDamage[] {
   const { definition, source } = input;
   return definition.legs.map((_, leg) => {
+    if (source !== null) return damageBesideSource(input, legs, leg);
     const stored = legs.stateFile?.legs[leg]?.damage;
     if (stored === undefined) return NO_DAMAGE;
     const damage = damageWithin(stored, definition.sizeBytes);
-    if (source !== null)
-      return leg === source ? withUnreadable(NO_DAMAGE, damage.unreadable) : NO_DAMAGE;
     if (legs.blank.includes(legIndex(leg))) return damageOfCopy(input, leg, stored);
     return definition.logIntent === 'accept' ? asSuspicion(damage) : damage;
   });

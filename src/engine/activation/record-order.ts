@@ -20,7 +20,7 @@ import { invariant } from '../../core/invariant.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { storedSectorSize } from '../../core/sector-size.ts';
 import { type LegIndex, legIndex } from '../../core/units.ts';
-import { storedDamage } from '../../schema/damage-record.ts';
+import { isHeldEverywhere, storedDamage } from '../../schema/damage-record.ts';
 import type { LegDefinition, MirrorDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { ancestorsAfter } from '../../schema/lineage.ts';
@@ -29,7 +29,7 @@ import { isUnfilled, NEVER_IN_SYNC, STATE_FILE_SCHEMA } from '../../schema/recor
 import { parseStamp, withFlag } from '../../schema/stamp-notes.ts';
 import { clearJoining } from '../changes/change-rules.ts';
 import type { PersistentState } from '../effect.ts';
-import { isFormerCopy } from '../identity/former-copy.ts';
+import { isFormerCopy, wasLegBeside } from '../identity/former-copy.ts';
 import type { FoundLeg } from '../identity/judge-leg.ts';
 import { isMissing } from '../identity/recognize-legs.ts';
 import { has } from '../leg-mask.ts';
@@ -77,13 +77,14 @@ export function createStateFile(
     open: stateFile?.open ?? false,
     legs: definition.legs.map((place, index) => {
       const leg = legIndex(index);
-      const record = blank.includes(leg) ? null : (stateFile?.legs[leg] ?? null);
+      const isRenewed = blank.includes(leg) && !keepsItsData(plan, leg, found[leg]);
+      const record = isRenewed ? null : (stateFile?.legs[leg] ?? null);
       const missesSince = plannedMisses(plan, leg);
       const unfilled = (missesSince !== null && (record === null || record.unfilled)) || undefined;
       const known = {
         missesSince,
         unfilled,
-        isFormerCopy: staysFormerCopy(plan, leg, found[leg]) || undefined,
+        isFormerCopy: staysFormerCopy(plan, leg, found) || undefined,
         ...storedRanges(missesSince, plan, leg),
       };
       // A missing leg is recognized by its record when it returns.
@@ -100,18 +101,30 @@ export function createStateFile(
   };
 }
 
+/** A held leg gets no copy yet. So it keeps its record, and its label goes on saying what it has. */
+function keepsItsData(
+  { damage, verdicts, geometry }: ActivationPlan,
+  leg: LegIndex,
+  found: FoundLeg | null | undefined,
+): boolean {
+  const kind = verdicts[leg]?.kind;
+  if (kind === 'diverged' || kind === 'foreign' || found?.isShort) return false;
+  return isHeldEverywhere(damage[leg], geometry.sizeBytes);
+}
+
 /** `LegRecord.isFormerCopy`: judged when a complete copy is planned, and kept until that has ended. */
 function staysFormerCopy(
   plan: ActivationPlan,
   leg: LegIndex,
-  found: FoundLeg | null = null,
+  found: readonly (FoundLeg | null)[],
 ): boolean {
-  const { stateFile } = plan;
+  const { stateFile, primary } = plan;
   const missesSince = plannedMisses(plan, leg);
-  if (stateFile === null || missesSince === null) return false;
+  if (missesSince === null) return false;
+  if (stateFile === null) return wasLegBeside(found[primary] ?? null, found[leg] ?? null);
   const record = stateFile.legs[leg];
   if (missesSince !== NEVER_IN_SYNC) return record?.isFormerCopy === true;
-  return isFormerCopy(stateFile, record, found);
+  return isFormerCopy(stateFile, record, found[leg] ?? null);
 }
 
 /** It is unknown for how long a disk has been away that has left an earlier session. */
@@ -186,7 +199,9 @@ export function* beginSession(
     ...record,
     // Now the log contains what these legs lack.
     missesSince: record.missesSince === NEVER_IN_SYNC ? null : record.missesSince,
-    unfilled: isUnfilled(record) || undefined,
+    unfilled: isHeldEverywhere(record.damage, definition.sizeBytes)
+      ? record.unfilled
+      : isUnfilled(record) || undefined,
     stamp: missing.includes(legIndex(leg)) ? record.stamp : null,
   }));
   const started = { ...stateFile, ...sizeOf(definition), legs, open: true };

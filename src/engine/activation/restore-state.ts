@@ -62,7 +62,14 @@ export function restoreStateFile(
     const missesSince = isCurrent(label, identity, newest) ? null : LAST_SESSION;
     const damage = kept?.legs.find((record) => record.uuid === label.leg)?.damage;
     const unfilled = (missesSince !== null && label.generation === 0) || undefined;
-    const known = { uuid: label.leg, generation: label.generation, missesSince, unfilled };
+    const known = {
+      uuid: label.leg,
+      generation: label.generation,
+      missesSince,
+      unfilled,
+      // Its label says neither how far its copy has got, nor what that copy overwrites.
+      isFormerCopy: unfilled,
+    };
     return { path, offsetBytes, ...known, identity, stamp, damage, ...(absence && { absence }) };
   });
   return {

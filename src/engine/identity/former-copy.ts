@@ -11,6 +11,10 @@ import { judgeLeg } from './judge-leg.ts';
 export const hasDataOfLeg = ({ kind }: LegJudgement): boolean =>
   kind !== 'foreign' && kind !== 'blank';
 
+/** Without any record: true if the labels say that `found` was a leg of the mirror whose data `source` has. */
+export const wasLegBeside = (source: FoundLeg | null, found: FoundLeg | null): boolean =>
+  found?.label != null && !found.isEmpty && found.label.mirror === source?.label?.mirror;
+
 /** `known`: the record of its place, if there is one. `found` is null for a missing leg. */
 export function isFormerCopy(
   mirror: KnownMirror,
@@ -18,8 +22,9 @@ export function isFormerCopy(
   found: FoundLeg | null,
 ): boolean {
   if (found?.isEmpty) return false;
-  // A leg gets its first generation when it is in sync.
-  if (found?.label?.mirror === mirror.uuid && found.label.generation > 0) return true;
+  const label = found?.label?.mirror === mirror.uuid ? found.label : null;
+  // A leg gets its first generation when it is in sync. Before that, only its record can say that it is new.
+  if (label !== null && (label.generation > 0 || label.leg !== known?.uuid)) return true;
   if (known === undefined || !hasHadData(known)) return false;
   if (found === null) return true;
   // Any file or device would pass for a leg that was never seen.

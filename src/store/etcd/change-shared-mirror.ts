@@ -11,6 +11,7 @@ import { deadOwners } from '../../cluster/rules/dead-nodes.ts';
 import { judgeServedLeg, legOf } from '../../cluster/rules/leg-proof.ts';
 import type { LogSummary } from '../../cluster/rules/log-summary.ts';
 import { putChosen } from '../../cluster/rules/near-primary.ts';
+import { recordIn } from '../../cluster/rules/shared-damage.ts';
 import { find, findAll, type Put } from '../../cluster/rules/transaction.ts';
 import { adviseLargerLeg } from '../../cluster/setup/leg-advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
@@ -21,6 +22,7 @@ import type { ActivationWait } from '../../daemon/control-sockets.ts';
 import { formatChange } from '../../daemon/events/event-text.ts';
 import type { LegSyncState, MirrorChange } from '../../engine/changes/change-rules.ts';
 import {
+  addedPlace,
   clearJoining,
   findLegIndex,
   findReplacedLeg,
@@ -31,6 +33,7 @@ import { hasDataOfLeg } from '../../engine/identity/former-copy.ts';
 import { isProved, type LegJudgement } from '../../engine/identity/judge-leg.ts';
 import { pollUntil } from '../../io/timers.ts';
 import type { ExaminedLegs } from '../../legs/examine-legs.ts';
+import { heldEverywhere, type LegDamage } from '../../schema/damage-record.ts';
 import {
   type LegPlace,
   type MirrorDefinition,
@@ -131,6 +134,7 @@ async function prepareFrom(
   );
   const { definition, plan } = planned;
   const changed = await nextTable(stored, log, planned.before, definition);
+  isFormerCopy ||= await addsFormerLeg(before, change);
   const next = { ...changed, formerCopies: isFormerCopy ? changed.added : [] };
   if (next.shrinks) refuseShrinking(log, before);
   const table = { ...next.table, change: formatChange(change) };
@@ -158,6 +162,13 @@ async function prepareFrom(
       return clearJoining(definition);
     },
   };
+}
+
+/** True if the leg that `change` adds has a label of this mirror. */
+async function addsFormerLeg(definition: MirrorDefinition, change: MirrorChange): Promise<boolean> {
+  const place = addedPlace(change);
+  const served = place && (await findServed(definition, place));
+  return served?.found.label?.mirror === definition.uuid && !served.found.isEmpty;
 }
 
 /** Judges the leg of `clearLeg` or `moveLeg`. Null: its server does not say what it has. */
@@ -234,12 +245,30 @@ export async function resetSharedLog(
     const isOffline = definition.legs[leg]?.offline !== undefined;
     const table = { ...log.table, legs, generation, ...(isOffline ? { definition: online } : {}) };
     if (active === undefined) await stored.claimLegs(table, [id]);
-    return (await stored.commit(resetLog(log, table, id))).isCommitted;
+    const holds = active === undefined ? await holdAbsentLegs(log, definition, leg) : undefined;
+    return (await stored.commit(resetLog(log, table, id, holds))).isCommitted;
   };
   // A restored etcd has the sessions of its snapshot, until their leases end.
   if (await pollUntil(tryReset, { everyMs: POLL_MS, limitMs: await stored.leaseMsMax() })) return;
   const message = 'the source cannot be named while another machine uses the mirror';
   throw new MirrorError('MIRROR_ACTIVE', message, {}, 'deactivate it on all machines');
+}
+
+/** The records of the legs that are away, and may have writes which `source` lacks; by their identifiers. */
+async function holdAbsentLegs(
+  log: LogSummary,
+  definition: MirrorDefinition,
+  source: number,
+): Promise<Map<string, LegDamage>> {
+  const { verdicts, missing } = await examineSharedLegs(log, definition);
+  const ids = log.table.legs;
+  const [id = '', verdict] = [ids[source], verdicts[source]];
+  const isComplete = verdict && isProved(verdict) && (id === log.primary || log.isComplete(id));
+  const held = ids.filter((other, leg) => {
+    if (leg === source || !missing.has(leg)) return false;
+    return !isComplete || recordIn(log.snapshot, other).disputed !== undefined;
+  });
+  return new Map(held.map((other) => [other, heldEverywhere(definition.sizeBytes)]));
 }
 
 export function syncStateOf(log: LogSummary, { verdicts, missing }: SharedLegs): LegSyncState {

@@ -248,6 +248,7 @@ export class ActiveChanges {
           outOfSync: table.view.missing,
           isAutomatic: review !== null,
           isBlank: async () => returning?.isBlank === true,
+          isFormerLeg: (...place) => this.#reloader.isFormerLeg(...place),
           openDevices: async (next) => {
             refuseChange(table, change, next);
             const moved = movedTable(table, change, returning === null);

@@ -6,9 +6,16 @@
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import { deviceAnswers } from '../../io/open/probe-device.ts';
 import type { HeldLeg } from '../../legs/leg.ts';
+import { isHeldEverywhere } from '../../schema/damage-record.ts';
 import { isPartial, withPartialMark } from '../../schema/partial-leg.ts';
 import type { LegRecord } from '../../schema/recorded-state.ts';
 import { withinLimit, writeLabelTo } from './label-leg.ts';
+
+/** True for a leg with a label that has missed writes, and gets new ones. */
+export const needsMark = (
+  { missesSince, generation, damage }: LegRecord,
+  sizeBytes: number,
+): boolean => missesSince !== null && generation !== null && !isHeldEverywhere(damage, sizeBytes);
 
 export class PartialMarks {
   /** By the uuid of the leg: the marks that are written or being written. */

@@ -25,6 +25,7 @@ import { identifyLog } from '../../legs/identity/lost-log.ts';
 import type { HeldLeg } from '../../legs/leg.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { recordLocalUse } from '../../legs/server/served-records.ts';
+import { isHeldEverywhere } from '../../schema/damage-record.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
@@ -39,7 +40,7 @@ import { writeStateFile } from '../../state-dir/state-file.ts';
 import type { KeptFile } from './kept-file.ts';
 import { labelLeg, withinLimit } from './label-leg.ts';
 import { withRecordUuids } from './moved-legs.ts';
-import { PartialMarks } from './partial-marks.ts';
+import { needsMark, PartialMarks } from './partial-marks.ts';
 import { readLogArea } from './read-log-device.ts';
 
 export class StateAndLabels {
@@ -110,7 +111,7 @@ export class StateAndLabels {
       const { definition, devices } = this.table;
       for (const record of this.stateFile.open ? this.stateFile.legs : []) {
         const leg = definition.legs.findIndex((place) => isSameLeg(place, record));
-        const isDue = record.missesSince !== null && record.generation !== null;
+        const isDue = needsMark(record, definition.sizeBytes);
         if (!isDue || !uuids.includes(record.uuid) || leg < 0 || this.isAbsent(leg)) continue;
         this.marks.begin(record, devices[leg] as OpenDevice, this.heldLeg(leg));
       }
@@ -122,8 +123,13 @@ export class StateAndLabels {
   async writeState(state: PersistentState): Promise<boolean> {
     if (this.isReadOnly) return true;
     const { definition } = this.table;
+    const held = this.stateFile.legs.flatMap(({ damage }, leg) =>
+      isHeldEverywhere(damage, definition.sizeBytes) ? [leg] : [],
+    );
     const save = () => saveStateFile(definition, applyState(this.stateFile, state));
     this.writeError = await this.carryOut(save).then(() => null, expected);
+    // A leg whose hold has ended begins to catch up. No write waits for its mark.
+    if (held.length > 0) this.markPartial(held).catch(expected);
     return this.writeError === null;
   }
 

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { SECTOR } from '../../machine/files.ts';
 import { ModelDisk, reboot } from '../support/model-disk.ts';
-import { bootNewMachine, pass, poll } from '../support/stage.ts';
+import { bootNewMachine, fs, pass, poll } from '../support/stage.ts';
 import { BLOCK, block, DiskMirror, FAR, REGION_BYTES, SIZE_BYTES } from './disk-mirror.ts';
 
 beforeEach(bootNewMachine);
@@ -112,6 +112,65 @@ test('so does one that was removed while it was away, and is added again', async
   await mirror.activate();
   await mirror.do('leg', 'remove', 'm', '1', '--yes');
   await mirror.do('leg', 'add', 'm', mirror.disks[1].plug(), '--yes');
+  await expectToTakeBlock(mirror);
+});
+
+test('so does one whose copy has begun before an import', async () => {
+  const mirror = await afterBothFaults();
+  mirror.disks[1].plug();
+  await mirror.activate();
+  await mirror.do('deactivate', 'm');
+  fs.rmSync(mirror.stateDir, { recursive: true });
+  await mirror.do('import', 'm', ...mirror.legs, '--yes');
+  await mirror.activate();
+  await expectToTakeBlock(mirror);
+});
+
+test('so does one whose copy has begun before it was removed while it was away', async () => {
+  const mirror = await afterBothFaults();
+  mirror.disks[1].plug();
+  await mirror.activate();
+  await mirror.disks[1].unplug();
+  await pass(10_000);
+  await mirror.do('leg', 'remove', 'm', '1', '--yes');
+  await mirror.do('leg', 'add', 'm', mirror.disks[1].plug(), '--yes');
+  await expectToTakeBlock(mirror);
+});
+
+test('so does one whose label was erased by its removal from the active mirror', async () => {
+  const { mirror, client } = await DiskMirror.on('SATA by id');
+  await client.write(FAR, block(RIGHT));
+  await client.flush();
+  await mirror.do('leg', 'remove', 'm', '1', '--yes');
+  mirror.disks[0].medium.unreadable.add(FAR / SECTOR);
+  await mirror.do('leg', 'add', 'm', mirror.legs[1], '--yes');
+  await expectToTakeBlock(mirror);
+});
+
+test('so does one that was removed while it was away, with a log in etcd', async () => {
+  const { mirror, client } = await DiskMirror.on('etcd');
+  const [first, second] = mirror.disks;
+  await client.write(FAR, block(RIGHT));
+  await client.flush();
+  await pass(10_000);
+  await second.unplug();
+  await mirror.do('leg', 'remove', 'm', '1', '--yes');
+  first.medium.unreadable.add(FAR / SECTOR);
+  second.plug();
+  await pass(10_000);
+  await mirror.do('leg', 'add', 'm', mirror.legs[1], '--yes');
+  await poll(() => mirror.do('status', 'm')).toContain('mirrorctl recovery skip m --from 1');
+  await mirror.do('recovery', 'skip', 'm', '--from', '1', '--yes');
+  await mirror.inSync();
+  expect(mirror.contentOf(0)[FAR]).toBe(RIGHT);
+});
+
+test('so does one that a mirror is created over again', async () => {
+  const mirror = await afterBothFaults();
+  mirror.disks[1].plug();
+  fs.rmSync(mirror.stateDir, { recursive: true });
+  await mirror.do('create', 'm', ...mirror.legs, '--source', '0', '--size', '2M', '--yes');
+  await mirror.activate();
   await expectToTakeBlock(mirror);
 });
 
