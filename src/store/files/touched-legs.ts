@@ -25,6 +25,7 @@ import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.t
 import type { AvailableDevices } from '../../legs/open-legs.ts';
 import { type CheckReport, hasPassed } from '../../schema/check-report.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
+import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { readCheckFile } from '../../state-dir/check-file.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
@@ -170,21 +171,30 @@ function refusal(
     name,
     [describe(definition, touched), ...unchanged, ...details].join('; '),
   );
-  const repair = step(
-    'to keep what the checksums say: ',
-    command`mirrorctl check ${name} --repair`,
-  );
+  const hint = [...first, ...adviseVersions(definition, touched)];
+  return new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
+}
+
+function adviseVersions({ name, legs, readOnly }: MirrorDefinition, touched: TouchedLegs): Advice {
+  const repair = command`mirrorctl check ${name} --repair`;
   const source = [
     step(
       'to copy everything from one leg: ',
       command`mirrorctl activate ${name} --source LEG --detach`,
     ),
   ];
-  const hint =
-    touched.sums === null || definition.readOnly
-      ? source
-      : [repair, ...prefixed('if the change was deliberate, ', source)];
-  return new MirrorError('LEG_CHANGED', message, { mirror: name }, [...first, ...hint]);
+  if (touched.sums === null || readOnly) return source;
+  // The checksums of this machine call each write of a failover damage.
+  if (touched.legs.some((leg) => isNbdUri(legs[leg]?.path ?? ''))) {
+    return [
+      ...prefixed('after a failover, or another deliberate change, ', source),
+      step('to undo the change, and keep what the checksums say: ', repair),
+    ];
+  }
+  return [
+    step('to keep what the checksums say: ', repair),
+    ...prefixed('if the change was deliberate, ', source),
+  ];
 }
 
 function describeFindings({ legs, damage = [], findings }: CheckReport): string[] {

@@ -472,6 +472,24 @@ describe('a served disk without a label', () => {
     expect((await first.mirror.status()).verdict.safety).not.toBe('safe');
   });
 
+  test('is not repaired from the checksums of the first machine by the first advice', async () => {
+    const { first, second, disk, server } = await createMirror();
+    await first.do('set m checksums=on');
+    await first.mirror.activate();
+    await replaceValue(first, OLD);
+    await first.do('check m');
+    await first.do('deactivate m');
+    await server.kill('SIGTERM');
+    await followRefusal(second, `import m ${disk.path}`);
+    await second.mirror.activate();
+    await replaceValue(second, NEW);
+    await second.do('deactivate m');
+    await server.start();
+    expect(await first.errorOf('activate m --detach')).toMatch(
+      /after a failover.* --source .*to undo the change.* --repair/,
+    );
+  });
+
   /** The first machine has kept running, and finds the writes of the second one. */
   async function failOverBesideFirst() {
     const { first, second, disk, server } = await createMirror();
