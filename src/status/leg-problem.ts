@@ -189,16 +189,28 @@ function actionForTwoVersions(
     command`mirrorctl leg clear ${mirror} ${index}`,
   );
   const fromLeg = restart(command`--source ${index}`);
+  // No other leg has the version of the mirror.
+  const isVersionGone = leg.disk?.isAwaited || lacksSource || isIrreplaceable;
   // With a log in etcd, `--source` cannot be read-only.
+  const onItsMachine = command`losetup --read-only --find --show FILE`;
+  if (hasSharedLog && isVersionGone) {
+    return [
+      step('connect any other disk that is away'),
+      step('otherwise look at each leg, on its machine: ', onItsMachine),
+      step(
+        'to go on with the right one, stop the mirror on all other machines, then: ',
+        ...restart(command`--source LEG`),
+      ),
+    ];
+  }
   if (hasSharedLog) {
     return [
-      step(`${look}, on its machine: `, command`losetup --read-only --find --show FILE`),
+      step(`${look}, on its machine: `, onItsMachine),
       clear,
       step('to keep that of the leg, stop the mirror on all other machines, then: ', ...fromLeg),
     ];
   }
-  // No other leg has the version of the mirror.
-  if (leg.disk?.isAwaited || lacksSource || isIrreplaceable) return actionToNameSource(mirror);
+  if (isVersionGone) return actionToNameSource(mirror);
   const lookAtLeg = restart(command`--read-only --source ${index}`);
   const own = isPrimary ? command`LEG` : primary;
   return [

@@ -100,6 +100,12 @@ test('a server notices a visit of a disk that was written just before leg fail',
   expect((await replay(machine, history.split('; '))).violation).toBeNull();
 });
 
+test('with etcd, the advice for the last complete leg works after a visit of its disk', async () => {
+  const history =
+    'disks etcd 2; unplug b; write 512+512; sleep 8; unplug a; sleep 360; visit a 0+4k; mend 1';
+  expect((await replay(machine, history.split('; '))).violation).toBeNull();
+});
+
 test('a visit of a served disk is noticed after a restart of its server', async () => {
   const history =
     'disks served 2; deactivate m; unplug b; sleep 1; visit b 44k+4k; restart a b; mend 0';

@@ -386,6 +386,8 @@ export class Run {
 
   /** Returns the refusal; null: it is done. */
   async #administer(words: readonly string[], isConfirmed: boolean): Promise<string | null> {
+    const isLegOut = findServing(this.#moment).length < this.#bay.members.length;
+    this.#mayHold ||= isLegOut && words.includes('--source');
     if (words[0] === 'deactivate') return await this.#deactivate(words);
     const [wasActive, serving] = [this.#status.active, findServing(this.#moment)];
     const refusal = await this.#type(words, isConfirmed);
