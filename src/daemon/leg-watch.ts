@@ -60,6 +60,13 @@ interface LegLook {
   readonly loop: LoopUse | null;
 }
 
+const MOVED: PathTarget = { leadsTo: 'other', isDeleted: false };
+
+/** The definition follows the disk of an offline leg to a new name, but its stand-in keeps the old one. */
+function hasMovedOffline(leg: LegDefinition | undefined, standIn: OpenDevice): boolean {
+  return leg?.offline !== undefined && leg.path !== standIn.path;
+}
+
 export class LegWatch {
   readonly #activeStore: ActiveStore;
   readonly #host: WatchHost;
@@ -147,7 +154,8 @@ export class LegWatch {
     ]);
     // A change may have loaded another table meanwhile.
     const { definition, devices } = this.#activeStore.table;
-    const targets = devices.map((device): PathTarget => {
+    const targets = devices.map((device, index): PathTarget => {
+      if (hasMovedOffline(definition.legs[index], device)) return MOVED;
       const { leadsTo } = this.#answers.get(device) ?? NOTHING_FOUND;
       const own = device.kind === 'remote' ? undefined : found[before.devices.indexOf(device)];
       return own ?? { leadsTo, isDeleted: false };

@@ -92,6 +92,8 @@ export interface LegFault {
     | 'unusable';
   /** Follows the path of the leg: `does not exist`. */
   readonly text: string;
+  /** Only for `offline`: nothing is at its path. */
+  readonly isGone?: boolean;
 }
 
 const FAULT_OF_ERROR: Partial<Record<MirrorErrorCode, LegFault['code']>> = {
@@ -121,6 +123,7 @@ export function faultsIn({ legs, sizeBytes }: Legs, examined: ExaminedLegs): (Le
       return {
         code: 'offline',
         text: describeOffline(offline.since),
+        isGone: leg instanceof MirrorError && faultOf(leg).code === 'gone',
       };
     }
     if (leg instanceof MirrorError) return faultOf(leg);

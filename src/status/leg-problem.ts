@@ -79,8 +79,10 @@ interface LegFacts {
   readonly target: PathTarget | undefined;
   readonly loop: LoopUse | null;
   readonly isShortened: boolean;
-  /** The mirror looks for it under all names, and takes it back by itself. */
+  /** The mirror looks for it under all names. */
   readonly isLocalDisk?: boolean;
+  /** Neither a label nor a serial number proves the disk, so beside a complete leg it needs `leg clear`. */
+  readonly isUnprovable?: boolean;
   /** A disk that is plugged in again is only taken back by a mirror that can record it. */
   readonly isReadOnly?: boolean;
   readonly isPrimary: boolean;
@@ -97,7 +99,7 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
   const disputed = divergedProblem(place, facts) ?? undecidedProblem(place, facts);
   if (disputed !== null) return disputed;
   if (missing?.code === 'LEG_OFFLINE') {
-    const action = actionForOfflineLeg(place, leg.failure);
+    const action = actionForOfflineLeg(place, leg.failure, facts.target?.leadsTo === 'gone');
     return { ...OFFLINE, kind: 'offline', cause: faultOf(missing).text, action };
   }
   if (missing !== null) return missingProblem(place, presentFault(missing, facts), facts);
@@ -235,11 +237,24 @@ function presentFault(error: MirrorError, { absent, target }: LegFacts): LegFaul
   return fault?.code === first.code && fault.code !== 'unreachable' ? first : fault;
 }
 
-/** For a leg that the administrator has taken offline, and that is left alone. `failure`: its last error. */
-export function actionForOfflineLeg(place: LegPlace, failure: string | null): Advice {
+/**
+ * For a leg that the administrator has taken offline, and that is left alone. `failure`: its last error.
+ * `isGone`: nothing is at its path.
+ */
+export function actionForOfflineLeg(
+  place: LegPlace,
+  failure: string | null,
+  isGone: boolean,
+): Advice {
   const clear = command`mirrorctl leg clear ${place.mirror} ${place.index}`;
-  if (failure !== 'EIO' || place.isIrreplaceable) return [step('', clear), ...orReplace(place)];
-  return [replacing(place), step('if the disk works again: ', clear)];
+  if (failure === 'EIO' && !place.isIrreplaceable)
+    return [replacing(place), step('if the disk works again: ', clear)];
+  if (!isGone) return [step('', clear), ...orReplace(place)];
+  return [
+    step(`connect its disk or restore ${quoted(place.path)}, then: `, clear),
+    ...orReplace(place),
+    ...actionIfMoved(place.mirror),
+  ];
 }
 
 function missingProblem(place: LegPlace, fault: LegFault | null, facts: LegFacts): LegProblem {
@@ -273,16 +288,20 @@ function missingProblem(place: LegPlace, fault: LegFault | null, facts: LegFacts
 }
 
 function stepToTakeBack(
-  { mirror, index, path }: LegPlace,
+  place: LegPlace,
   fault: LegFault['code'],
-  { isReadOnly, isLocalDisk, lacksSource, leg }: LegFacts,
+  { isReadOnly, isLocalDisk, isUnprovable, lacksSource, leg }: LegFacts,
 ): Step {
+  const { mirror, index, path } = place;
   if (fault === 'unreachable' && isNbdUri(path) && !isReadOnly)
     return step('check its server and the network; it returns by itself');
   if (fault === 'gone' && leg.damage.disputed && !isReadOnly && !lacksSource)
     return step('bring it back, then choose a version: ', command`mirrorctl status ${mirror}`);
-  if (fault === 'gone' && isLocalDisk && !isReadOnly && !lacksSource)
-    return step('connect its disk again: it returns by itself, and gets the present data');
+  if (fault === 'gone' && isLocalDisk && !isReadOnly && !lacksSource) {
+    return isUnprovable
+      ? connectAndClear(place)
+      : step('connect its disk again: it returns by itself, and gets the present data');
+  }
   const remedies: Partial<Record<LegFault['code'], string>> = {
     foreign: 'to overwrite it',
     locked: 'when it is no longer in use',
@@ -295,6 +314,9 @@ export const DISK_IS_AWAY = 'is away: its disk was unplugged, or has lost power'
 export const SERVED_DISK_IS_AWAY =
   'is away: the disk of its server was unplugged, or has lost power';
 const CONNECT_DISK = step('connect its disk again, and it returns by itself');
+
+const connectAndClear = ({ mirror, index }: LegPlace): Step =>
+  step('connect its disk again, then: ', command`mirrorctl leg clear ${mirror} ${index}`);
 
 export const actionForAwayDisk = (place: LegPlace): Advice => [CONNECT_DISK, ...orReplace(place)];
 
@@ -323,8 +345,10 @@ function awayProblem(place: LegPlace, facts: LegFacts): LegProblem {
       action: [],
     };
   }
-  if (absent === null || absent.fault !== null)
-    return { ...away, cause: DISK_IS_AWAY, action: actionForAwayDisk(place) };
+  if (absent === null || absent.fault !== null) {
+    const connect = facts.isUnprovable ? connectAndClear(place) : CONNECT_DISK;
+    return { ...away, cause: DISK_IS_AWAY, action: [connect, ...orReplace(place)] };
+  }
   const clear = command`mirrorctl leg clear ${mirror} ${index}`;
   return { ...delayedProblem(place, 'its cable', clear), state: away.state };
 }

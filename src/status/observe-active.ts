@@ -3,6 +3,7 @@
 import { NO_BYTES } from '../core/byte-ranges.ts';
 import { type LegIndex, legIndex } from '../core/units.ts';
 import { disputedBytes, rangesInSync } from '../engine/changes/last-copy.ts';
+import { isWeakIdentity } from '../engine/identity/judge-leg.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { isOfDisk } from '../legs/identity/renamed-disks.ts';
 import { namesBytes } from '../schema/damage-record.ts';
@@ -123,6 +124,7 @@ function findLegProblems(
     const facts = {
       missing: error,
       isLocalDisk: record !== undefined && isOfDisk(record),
+      isUnprovable: record?.generation === null && isWeakIdentity(record.identity),
       target,
       loop,
       isShortened,

@@ -333,7 +333,11 @@ function actionForUnusableLeg(seen: InactiveObservation, leg: number): Advice | 
   if (offline !== undefined)
     return isClearRefused(seen)
       ? null
-      : actionForOfflineLeg(placeOf(definition, leg, syncState), null);
+      : actionForOfflineLeg(
+          placeOf(definition, leg, syncState),
+          null,
+          faults[leg]?.isGone === true,
+        );
   if (seen.changedLegs.includes(leg)) {
     return hasUsablePrimary(seen)
       ? [step('to overwrite it: ', clear)]
@@ -546,16 +550,17 @@ export function plannedCopyAttention(seen: InactiveObservation): ProblemText | n
       ],
     };
   }
-  const choice = describeChoice(plan.value, Boolean(seen.checksums?.hintedBytes));
-  const next = choice
-    ? `${amount} were in use at the crash; the next activation compares them, and ${choice}`
-    : `the next activation copies ${amount} from ${sourcePath}: ${reason}`;
   const [leg] = seen.contestedLegs ?? [];
   if (leg !== undefined) {
     const action = actionToChooseVersion(definition.name, plan.value.primary, leg);
     const headline = 'LEG has another version of the data';
-    return { headline, status: next, action, leg, step: STEP_FOR_TWO_VERSIONS };
+    const status = `the next activation is refused until you choose a version: ${reason}`;
+    return { headline, status, action, leg, step: STEP_FOR_TWO_VERSIONS };
   }
+  const choice = describeChoice(plan.value, Boolean(seen.checksums?.hintedBytes));
+  const next = choice
+    ? `${amount} were in use at the crash; the next activation compares them, and ${choice}`
+    : `the next activation copies ${amount} from ${sourcePath}: ${reason}`;
   return {
     headline: hasCrashed(seen) ? CRASHED : undefined,
     status: next,

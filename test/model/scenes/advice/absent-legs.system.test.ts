@@ -65,6 +65,20 @@ test('the cause of a missing leg follows what is at its path', async () => {
   await causeBecomes(mirror, 'is there now');
 });
 
+test.each(['active', 'inactive'])(
+  'an %s mirror asks for the file of an offline leg before it advises leg clear',
+  async (state) => {
+    const { mirror, takeAway, bringBack } = await createMirror('local');
+    const action = async () => (await mirror.status()).attention.action;
+    await mirror.do('leg', 'fail', 'm', '1');
+    if (state === 'inactive') await mirror.do('deactivate', 'm');
+    await takeAway();
+    await poll(action).toMatch(/^connect its disk or restore .*b\.img, then: .*clear.*leg replace/);
+    await bringBack();
+    await poll(action).toMatch(/^mirrorctl leg clear/);
+  },
+);
+
 async function runCommands(mirror: ModelMirror, commands: string[][]): Promise<void> {
   for (const [, verb, ...words] of commands) {
     // `activate` takes neither the name nor `--detach`, and it asks like `leg clear`.

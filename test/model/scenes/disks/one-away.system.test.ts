@@ -162,3 +162,44 @@ test('a replacement that is too small fits after the shrinking that its refusal 
   await mirror.do('resize', 'm', '1M', '--yes');
   await mirror.do('leg', 'replace', 'm', '1', path);
 });
+
+test.each(['active', 'inactive'])(
+  'an %s mirror asks for the disk of an offline leg before it advises leg clear',
+  async (state) => {
+    const { mirror, client } = await DiskMirror.on('SATA');
+    const firstStep = async () => (await mirror.status()).advice[0];
+    await client.close();
+    await mirror.do('leg', 'fail', 'm', '1');
+    if (state === 'inactive') await mirror.do('deactivate', 'm');
+    await mirror.disks[1].unplug();
+    await pass(3000);
+    expect((await firstStep()).sentence).toMatch(/^connect its disk/);
+    // Only an active mirror follows an offline disk to another name.
+    mirror.disks[1].plug(state === 'active' ? '/dev/sdh' : '/dev/sdb');
+    await pass(RETURN_MS);
+    const { sentence, commands } = await firstStep();
+    expect(sentence).toBe('');
+    await mirror.do(...commands[0].slice(1).map(String));
+    if (state === 'inactive') await mirror.activate();
+    await mirror.untilWhole();
+  },
+);
+
+test.each(['while it is active', 'before the activation'])(
+  'a USB disk without a label that is pulled %s is not promised to return by itself',
+  async (moment) => {
+    const { mirror, client } = await DiskMirror.on('USB without labels');
+    await client.close();
+    if (moment === 'before the activation') await mirror.do('deactivate', 'm');
+    await mirror.disks[1].unplug();
+    if (moment === 'before the activation') await mirror.activate();
+    await pass(RETURN_MS);
+    const { attention, advice } = await mirror.status();
+    expect(attention.action).not.toContain('by itself');
+    mirror.disks[1].plug('/dev/sdh');
+    await pass(RETURN_MS);
+    expect((await mirror.status()).health).toBe('degraded');
+    await mirror.do(...advice[0].commands[0].slice(1).map(String), '--yes');
+    await mirror.untilWhole();
+  },
+);

@@ -371,7 +371,9 @@ describe('after a failover', () => {
     const { first, server } = await failOver();
     for (const one of [OTHER, OTHER, OTHER]) await first.use(one);
     await server.start();
-    const { advice } = await first.mirror.status();
+    const { advice, attention } = await first.mirror.status();
+    expect(await first.errorOf('activate m --detach')).toContain('CONFIRMATION_NEEDED');
+    expect(attention.status).toMatch(/^the next activation is refused until you choose a version/);
     const way = advice.find(({ sentence }) => sentence.includes(`keep the version of the ${side}`));
     const [, , , flag, leg] = way?.commands[0] ?? [];
     expect(flag).toBe('--source');
