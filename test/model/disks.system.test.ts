@@ -106,6 +106,13 @@ test('with etcd, the advice for the last complete leg works after a visit of its
   expect((await replay(machine, history.split('; '))).violation).toBeNull();
 });
 
+test('the last complete disk can be moved after a visit and a change of enclosures', async () => {
+  const history =
+    'disks usb 2; write 4k+4k; unplug a; sleep 3; plug a; unplug b; sleep 3; visit b 0+4k; ' +
+    'unplug a; deactivate m; swap b a; mend 0';
+  expect((await replay(machine, history.split('; '))).violation).toBeNull();
+});
+
 test('a visit of a served disk is noticed after a restart of its server', async () => {
   const history =
     'disks served 2; deactivate m; unplug b; sleep 1; visit b 44k+4k; restart a b; mend 0';

@@ -25,7 +25,12 @@ import {
 } from '../../engine/changes/change-rules.ts';
 import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
 import { wholeOf } from '../../engine/changes/last-copy.ts';
-import { type FoundLeg, isProved, UNRECOGNIZABLE } from '../../engine/identity/judge-leg.ts';
+import {
+  type FoundLeg,
+  isProved,
+  type LegJudgement,
+  UNRECOGNIZABLE,
+} from '../../engine/identity/judge-leg.ts';
 import type { RecognizedLegs } from '../../engine/identity/recognize-legs.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
 import { withDefinedDisk } from '../../engine/identity/taken-legs.ts';
@@ -142,6 +147,7 @@ async function readMirror(
   if (!isMove) refuseAmbiguous(definition, legs);
   const isInDoubt = legs.inDoubt.length > 0 && definition.legs.length > 1;
   if (isInDoubt && change.change === 'resize') throw notComparedError(name);
+  const syncState = findSyncState(definition, legs, found);
   return {
     definition,
     followed,
@@ -151,20 +157,25 @@ async function readMirror(
       legs.verdicts[leg]?.kind === 'unproved' ? [path] : [],
     ),
     refuseLegsInUse: (next) => refuseLegsInUse(paths, next),
-    syncState: findSyncState(definition, legs, found),
+    syncState,
     damage: stateFile?.legs.map(({ damage }) => damage) ?? [],
     disputed: () => (isInDoubt ? wholeOf(definition) : readDisputed(paths, definition)),
     tentative: findTentativeSums(paths, definition, stateFile),
     outOfSync: null,
-    // What was written to a leg while it was offline is unknown, so it then gets a complete copy.
-    isBlank: async (leg) => {
-      const verdict = legs.verdicts[leg] ?? null;
-      // The activation compares a copy. So all legs can be moved, also if none of them is proved.
-      if (isMove && verdict?.kind === 'unproved') return false;
-      return stateFile !== null && verdict !== null && !isProved(verdict);
-    },
+    isBlank: async (leg) =>
+      stateFile !== null && needsCopy(legs.verdicts[leg] ?? null, isMove, syncState),
     estimateCopy: (next) => estimateCopy(next, definition.sizeBytes, isMove, newFile),
   };
+}
+
+/** What was written to a leg while it was offline is unknown, so it then gets a complete copy. */
+function needsCopy(verdict: LegJudgement | null, isMove: boolean, state: LegSyncState): boolean {
+  if (verdict === null || isProved(verdict)) return false;
+  // The activation compares a copy. So all legs can be moved, also if none of them is proved.
+  if (isMove && verdict.kind === 'unproved') return false;
+  // No leg could fill it. It only gets its new place, and the activation asks for the source.
+  const lacksSource = (state.current ?? state.inSync).length === 0;
+  return !(isMove && verdict.kind === 'diverged' && lacksSource);
 }
 
 function withReleasedLeg(stateFile: StateFile, change: MirrorChange): StateFile {
