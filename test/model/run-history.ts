@@ -82,8 +82,8 @@ export class Run {
   readonly #backups: BackupChecker;
   /** What was typed and answered, if it is wanted. */
   readonly #transcript: string[] | null;
-  /** A leg was touched since the mirror was active. */
-  #isTouched = false;
+  /** The legs that were touched, and that no active mirror has seen since. */
+  #touched: readonly File[] = [];
   /** A flush of the last good leg has failed. As with fsync, the next one of a client reports that. */
   #owesFlushError = false;
   /** The commands that the last step has advised, if they end with a wait. */
@@ -212,7 +212,7 @@ export class Run {
       await this.#session.wait(STORE_MS);
       status = await this.#session.status();
     }
-    if (status.active) this.#isTouched = false;
+    if (status.active) this.#touched = this.#touched.filter(({ isAway }) => isAway);
     const failedFlushes = ({ legs }: MirrorStatus): number =>
       legs.find(({ primary }) => primary)?.flushErrors ?? 0;
     const hasFailed = failedFlushes(status) > failedFlushes(this.status);
@@ -255,7 +255,7 @@ export class Run {
     const file = this.#machine.kernel.find(leg);
     if (file === undefined) return;
     this.#machine.kernel.touch(file);
-    this.#isTouched = true;
+    this.#touched = [...this.#touched, file];
     this.#oracle.suspectSums();
   }
 
@@ -282,7 +282,7 @@ export class Run {
     const leg = this.#oracle.findServingLeg();
     if (this.status.active || !this.exists) return;
     if (this.#succession.differences.mustServe) throw new Violation('no service', refusal);
-    if (leg === null || this.#isTouched) return;
+    if (leg === null || this.#touched.length > 0) return;
     throw new Violation('no service', `${leg} is complete and right, but: ${refusal}`);
   }
 
