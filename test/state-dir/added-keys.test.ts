@@ -12,18 +12,26 @@ const FIXTURES = path.resolve(import.meta.dirname, '../../fixtures/added-keys');
 const readFixture = (name: string) =>
   JSON.parse(fs.readFileSync(path.join(FIXTURES, name), 'utf8'));
 
-test('a report says that the schedule has paused its check', () => {
-  const { uuid, legs, regionSizeBytes, regionCount } = readFixture('m.check');
+function readReport(name: string) {
+  const { uuid, legs, regionSizeBytes, regionCount } = readFixture(`${name}.check`);
   const definition = {
-    name: 'm',
+    name,
     uuid,
     legs: legs.map((leg: string) => ({ path: leg })),
     regionSizeBytes,
     sizeBytes: regionCount * regionSizeBytes,
   };
-  const { report } = readCheckFile({ stateDir: FIXTURES }, definition);
+  return readCheckFile({ stateDir: FIXTURES }, definition).report;
+}
+
+test('a report says that the schedule has paused its check', () => {
+  const report = readReport('m');
   expect(report).toMatchObject({ state: 'paused', next: 2, scheduled: true });
   expect(report?.tally).toMatchObject({ rewritten: 1, misread: 1 });
+});
+
+test('a report lists the legs that were filled since the last complete check', () => {
+  expect(readReport('copies')).toMatchObject({ state: 'outdated', copies: [2] });
 });
 
 test('an attachment has the settings that its device had before', () => {

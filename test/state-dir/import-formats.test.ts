@@ -76,6 +76,14 @@ test('a state file of version 10 has a witness, and the absence that a server ha
   expect(served).toMatchObject({ absence: serving.absence, connection: { sequence: '140' } });
 });
 
+test('a state file of version 11 names the file of its log, and a leg with earlier data', () => {
+  const stateDir = path.join(held, '../former-copy');
+  const definition = JSON.parse(fs.readFileSync(path.join(stateDir, 'm.json'), 'utf8'));
+  const { logIdentity, legs } = readStateFile({ stateDir }, definition).value;
+  expect(logIdentity).toMatch(/^file \d+ \d+$/);
+  expect(legs.map(({ isFormerCopy }) => isFormerCopy)).toEqual([true, undefined]);
+});
+
 test('changes/2 keeps its checkpoint only for the same readers', () => {
   const layout = eraLayoutOf(2 ** 21);
   const file = gunzipSync(fs.readFileSync(path.join(held, 'm.changes.gz')));
