@@ -11,7 +11,6 @@ import { deadOwners } from '../../cluster/rules/dead-nodes.ts';
 import { judgeServedLeg, legOf } from '../../cluster/rules/leg-proof.ts';
 import type { LogSummary } from '../../cluster/rules/log-summary.ts';
 import { putChosen } from '../../cluster/rules/near-primary.ts';
-import { recordIn } from '../../cluster/rules/shared-damage.ts';
 import { find, findAll, type Put } from '../../cluster/rules/transaction.ts';
 import { adviseLargerLeg } from '../../cluster/setup/leg-advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
@@ -254,19 +253,21 @@ export async function resetSharedLog(
   throw new MirrorError('MIRROR_ACTIVE', message, {}, 'deactivate it on all machines');
 }
 
-/** The records of the legs that are away, and may have writes which `source` lacks; by their identifiers. */
+/**
+ * The records of the legs that are away, changed or offline, by their identifiers. They may have writes which `source`
+ * lacks even if the log calls it complete, because etcd may have been restored.
+ */
 async function holdAbsentLegs(
   log: LogSummary,
   definition: MirrorDefinition,
   source: number,
 ): Promise<Map<string, LegDamage>> {
-  const { verdicts, missing } = await examineSharedLegs(log, definition);
-  const ids = log.table.legs;
-  const [id = '', verdict] = [ids[source], verdicts[source]];
-  const isComplete = verdict && isProved(verdict) && (id === log.primary || log.isComplete(id));
-  const held = ids.filter((other, leg) => {
-    if (leg === source || !missing.has(leg)) return false;
-    return !isComplete || recordIn(log.snapshot, other).disputed !== undefined;
+  const { examined } = await examineSharedLegs(log, definition);
+  const held = log.table.legs.filter((id, leg) => {
+    const facts = examined[leg];
+    // A server whose leg was changed has another identifier, and admits the mirror only after `leg clear`.
+    const isServed = facts !== undefined && servedIn(facts)?.id === id;
+    return leg !== source && (!isServed || definition.legs[leg]?.offline !== undefined);
   });
   return new Map(held.map((other) => [other, heldEverywhere(definition.sizeBytes)]));
 }

@@ -19,6 +19,7 @@ import {
   KIB,
   MIB,
   overwrite,
+  pass,
   poll,
   scratchDirectory,
 } from '../support/stage.ts';
@@ -249,6 +250,48 @@ test('after etcd has lost changes, the administrator must name the source', asyn
   await second.activate('--source', '1', '--yes');
   await second.inSync();
   expect([fs.readFileSync(a.file)[0], areEqual(a, b)]).toEqual([7, true]);
+});
+
+test('after etcd has lost changes, a leg that is away is held, though the log calls the source complete', async () => {
+  const { a, b, first } = await createMirror();
+  await first.activate();
+  await first.do('deactivate', 'm');
+  const snapshot = commit({ reads: [all('')] });
+  await a.kill('SIGTERM');
+  await first.activate();
+  const writer = await first.connect();
+  await writer.write(0, Buffer.alloc(BLOCK, 7));
+  writer.close();
+  await first.do('deactivate', 'm', '--yes');
+  await b.kill('SIGTERM');
+  clearEtcd();
+  commit({ puts: snapshot.entries });
+  await a.start();
+  await first.activate('--source', '0', '--yes');
+  await b.start();
+  await poll(() => first.do('status', 'm')).toContain('may have data that no other leg has');
+  expect(fs.readFileSync(b.file)[0]).toBe(7);
+});
+
+test('after etcd has lost changes of both legs, --source holds no leg that is at hand', async () => {
+  const { a, b, first } = await createMirror();
+  await first.activate();
+  await first.do('deactivate', 'm');
+  const snapshot = commit({ reads: [all('')] });
+  await first.activate();
+  const writer = await first.connect();
+  for (let round = 1; round <= 4; round += 1) {
+    await writer.write(round * REGION, Buffer.alloc(BLOCK, round));
+    await writer.flush();
+    await pass(12_000);
+  }
+  writer.close();
+  await first.do('deactivate', 'm', '--yes');
+  clearEtcd();
+  commit({ puts: snapshot.entries });
+  await first.activate('--source', '0', '--yes');
+  await poll(async () => (await first.status()).health).toBe('ok');
+  expect(areEqual(a, b)).toBe(true);
 });
 
 test('a leg that another program has written still shows that etcd has lost changes', async () => {
