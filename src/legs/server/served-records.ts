@@ -37,6 +37,8 @@ export function findServedRecords(paths: StatePaths, identity: string | null): S
  */
 export function recordLocalUse(paths: StatePaths, identity: string | null): void {
   for (const { name, leg } of findServedRecords(paths, identity)) {
+    // A label shows the use by itself, and tells apart two disks whose enclosures share a serial number.
+    if (leg.sentLabel === undefined) continue;
     const isRecorded = leg.owner === OTHER_PROGRAM && leg.otherUse?.label !== undefined;
     // A server that runs has locked its disk, so that is another one in the same enclosure.
     if (isRecorded || findDaemon(legPaths(paths), name, 'serve') !== null) continue;
@@ -45,7 +47,7 @@ export function recordLocalUse(paths: StatePaths, identity: string | null): void
       id: randomUUID(),
       life: randomUUID(),
       owner: OTHER_PROGRAM,
-      otherUse: { by: OTHER_PROGRAM, isSure: false, label: leg.sentLabel ?? '' },
+      otherUse: { by: OTHER_PROGRAM, isSure: false, label: leg.sentLabel },
     });
   }
 }
