@@ -39,6 +39,7 @@ import {
   findRenamedDisks,
   isOfDisk,
 } from '../../legs/identity/renamed-disks.ts';
+import type { CheckReport } from '../../schema/check-report.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
@@ -101,12 +102,23 @@ export function storeNewPaths(paths: StatePaths, followed: FollowedDisks): void 
   const { report } = readCheckAtNewPaths(paths, stored.definition, definition);
   // The definition may name the record of a new leg, which is only in memory so far.
   if (stored.stateFile !== null) writeStateFile(paths, name, stored.stateFile);
-  // A crash may leave the old paths in the report, and a repair would then copy from another disk.
+  // A crash may leave the old paths in the report. A repair would then copy from another disk, and a copy vote.
   const before = readCheckFile(paths, stored.definition).report;
-  if (before?.repairFrom != null) writeCheckReport(paths, name, { ...before, repairFrom: null });
+  if (before !== null) writeCheckReport(paths, name, withoutRoles(before));
   writeDefinition(paths, definition);
   if (report !== null) writeCheckReport(paths, name, report);
   if (stateFile !== null) writeStateFile(paths, name, stateFile);
+}
+
+/** The report without what it says about single legs, as far as that decides which one is overwritten. */
+function withoutRoles(report: CheckReport): CheckReport {
+  const { legs, copies, imported } = report;
+  return {
+    ...report,
+    repairFrom: null,
+    copies: copies && legs.map((_, leg) => leg),
+    imported: imported && { ...imported, voters: [] },
+  };
 }
 
 /** Throws if the names have changed again between `followDisks` and the opening of the legs. */
