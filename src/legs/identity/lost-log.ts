@@ -78,19 +78,22 @@ function describeOwner(
   return owner === undefined ? null : `is the disk that has the log of mirror ${owner}`;
 }
 
-/** True if the disk at `path` has no serial number, and nothing tells it from that of another mirror's log. */
+/**
+ * True after a crash if the disk of the log has no serial number, and nothing tells it from that of another
+ * mirror's log. After a deactivation, the hash of the log does.
+ */
 export function mayBeLogOfOther(
   paths: StatePaths,
-  name: string,
-  path: string,
-  { logIdentity }: StateFile,
+  { name, log }: MirrorDefinition,
+  stateFile: StateFile | null,
 ): boolean {
-  const stat = isApart(paths, path) && !isSilent(path) ? statOf(path) : null;
+  if (stateFile?.open !== true || log.type !== 'disk') return false;
+  const stat = isApart(paths, log.path) && !isSilent(log.path) ? statOf(log.path) : null;
   const found = stat && legIdentity(stat);
   if (found === null || mediumKind(found) !== 'nameless') return false;
-  if (compareMedia(logIdentity ?? null, found) === 'same') return false;
-  const isAlike = (log: string): boolean =>
-    mediumKind(log) === 'nameless' && parseMedium(log).start === parseMedium(found).start;
+  if (compareMedia(stateFile.logIdentity ?? null, found) === 'same') return false;
+  const isAlike = (other: string): boolean =>
+    mediumKind(other) === 'nameless' && parseMedium(other).start === parseMedium(found).start;
   return findOtherMirror(paths, name, isAlike) !== undefined;
 }
 

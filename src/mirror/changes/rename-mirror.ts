@@ -22,7 +22,7 @@ import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { filePath, recordPaths, type StatePaths } from '../../state-dir/paths.ts';
 import { findStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { copyFile, moveFile, removeFile, replaceFile } from '../../state-dir/write-file.ts';
-import { isLogDoubted } from '../../store/files/doubted-log.ts';
+import { isLogRestored } from '../../store/files/restored-log.ts';
 import { moveSideFile } from '../../store/files/side-file.ts';
 import { refuseExisting } from '../create/create-mirror.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -86,7 +86,7 @@ function withName(paths: StatePaths, definition: MirrorDefinition, name: string)
 function copyCrashedState(paths: StatePaths, definition: MirrorDefinition, name: string): void {
   const stateFile = findStateFile(paths, definition);
   if (stateFile?.open !== true) return;
-  const isCopy = isLogDoubted(paths, { definition, stateFile }) || undefined;
+  const isCopy = isLogRestored({ definition, stateFile }) || undefined;
   writeStateFile(paths, name, { ...stateFile, isCopy });
 }
 

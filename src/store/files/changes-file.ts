@@ -15,8 +15,8 @@ import { crc32 } from '../../io/block-sums.ts';
 import { BACKED_UP_BYTES_MAX } from '../../schema/backup.ts';
 import { changesHeader } from '../../schema/sums-header.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
-import { DOUBTED_LOG, isLogDoubted } from './doubted-log.ts';
 import type { FileContent, FileKind } from './kept-file.ts';
+import { isLogRestored } from './restored-log.ts';
 import { readSideFile } from './side-file.ts';
 
 const read = (paths: StatePaths, name: string): StoredSideFile | string =>
@@ -39,7 +39,7 @@ export const CHANGES_FILE: FileKind<ChangesStart> = {
     const { name, sizeBytes } = input.definition;
     const stored = read(paths, name);
     if (typeof stored === 'string') return stored;
-    if (isLogDoubted(paths, input)) return DOUBTED_LOG;
+    if (isLogRestored(input)) return 'the log may be an older copy';
     const table = resumeEras(stored, input, plan, { layout: eraLayoutOf(sizeBytes), hash: crc32 });
     return table === null ? 'they may be incomplete' : contentOf(table);
   },

@@ -6,7 +6,7 @@ import type { LogImage } from '../../engine/activation/activation-plan.ts';
 import { createImage } from '../../io/open/create-files.ts';
 import type { DeviceRequest, OpenDevice } from '../../io/open/open-device.ts';
 import { missingDevice, openDevices } from '../../io/open/open-device.ts';
-import { findLostLog } from '../../legs/identity/lost-log.ts';
+import { findLostLog, mayBeLogOfOther } from '../../legs/identity/lost-log.ts';
 import { deviceRequests } from '../../legs/open-legs.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
@@ -29,6 +29,10 @@ export function placeLog(
   wantsNewLog: boolean,
 ): PlacedLog {
   const lost = findLostLog(paths, definition, stateFile);
+  if (lost === null && mayBeLogOfOther(paths, definition, stateFile)) {
+    const note = `${definition.name}: the disk of the log has no serial number, and may be that of another mirror, so every region is copied`;
+    return { definition: { ...definition, syncIntent: 'sync' }, notes: [note], newLog: null };
+  }
   if (lost === null) return { definition, notes: [], newLog: null };
   if (!wantsNewLog) throw lost;
   const path = filePath(paths, definition.name, 'defaultLog');

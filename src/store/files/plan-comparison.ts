@@ -1,7 +1,7 @@
 /**
  * What the state directory cannot tell is compared, as after an `import`:
  *
- *   the log may be another one      the regions that it calls clean, because they may have been written
+ *   the log may be an older copy    the regions that it calls clean, because they may have been written
  *   no complete leg is proved       the same, because another computer may have written any leg
  *   the checksums are lost          the marked regions, because no sum shows a rotten primary
  */
@@ -20,7 +20,7 @@ import { markedRanges, tentativeRanges } from '../../engine/checksums/resume-sum
 import { isMissing } from '../../engine/identity/recognize-legs.ts';
 import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state-dir/check-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
-import { DOUBTED_LOG, isLogDoubted } from './doubted-log.ts';
+import { isLogRestored } from './restored-log.ts';
 
 /** Null if nothing is in doubt. Call `store` before the log or the checksums are written. */
 export function planComparison(
@@ -33,8 +33,8 @@ export function planComparison(
   const { name, legs } = definition;
   const doubts = [
     {
-      ranges: findUnlogged(paths, input, plan),
-      note: `${name}: ${DOUBTED_LOG}, so the legs are compared`,
+      ranges: findUnlogged(input, plan),
+      note: `${name}: the log may be an older copy, so the legs are compared`,
     },
     {
       ranges: plan.inDoubt ? findClean(input, plan) : NO_BYTES,
@@ -57,8 +57,8 @@ export function planComparison(
   };
 }
 
-function findUnlogged(paths: StatePaths, input: PlanInput, plan: ActivationPlan): ByteRanges {
-  if (!isLogDoubted(paths, input) || plan.syncIntent === 'sync') return NO_BYTES;
+function findUnlogged(input: PlanInput, plan: ActivationPlan): ByteRanges {
+  if (!isLogRestored(input) || plan.syncIntent === 'sync') return NO_BYTES;
   return withoutBytes(wholeOf(input.definition), joinRanges([...markedRanges(plan)]));
 }
 

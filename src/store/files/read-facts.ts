@@ -35,7 +35,6 @@ import {
   offlineLegsIn,
   onlineLegsIn,
 } from '../../legs/examine-legs.ts';
-import { findLostLog } from '../../legs/identity/lost-log.ts';
 import { noAnswerError } from '../../legs/local-leg.ts';
 import { deviceRequests } from '../../legs/open-legs.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
@@ -48,6 +47,7 @@ import { readSettings } from '../../state-dir/settings-file.ts';
 import { readStateFile } from '../../state-dir/state-file.ts';
 import type { MirrorFacts, Prediction } from '../mirror-store.ts';
 import { findForeignLegs, refuseWithoutSource } from './leave-out-legs.ts';
+import { placeLog } from './move-log.ts';
 import { followDisks } from './moved-legs.ts';
 import { findOutdated } from './outdated-definition.ts';
 import { readLogArea } from './read-log-device.ts';
@@ -217,11 +217,12 @@ function predict(examined: Examined, degraded: DegradedMode): Prediction {
 
 function planNext(
   paths: StatePaths,
-  known: KnownLegs,
+  stored: KnownLegs,
 ): Required<Pick<MirrorFacts, 'plan' | 'touched'>> {
-  const { definition } = known;
-  const lost = findLostLog(paths, definition, known.stateFile);
-  if (lost !== null) return { plan: reject(lost), touched: null };
+  const placed = attempt(() => placeLog(paths, stored.definition, stored.stateFile, false));
+  if (!placed.ok) return { plan: placed, touched: null };
+  const { definition } = placed.value;
+  const known = { ...stored, definition };
   const plan = attempt(() => planNextActivation({ ...known, log: readLog(definition) }));
   if (!plan.ok && isPrimaryBlank(plan.error)) {
     return { plan: reject(withWayOn(plan.error, known)), touched: null };

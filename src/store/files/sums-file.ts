@@ -19,8 +19,8 @@ import type { MirrorDefinition } from '../../schema/definition.ts';
 import { refuseUnfit } from '../../schema/settings/setting-rules.ts';
 import { SUMS_SCHEMA, type SumsHeader, sumsHeader } from '../../schema/sums-header.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
-import { isLogDoubted } from './doubted-log.ts';
 import { type FileContent, type FileKind, isEmpty } from './kept-file.ts';
+import { isLogRestored } from './restored-log.ts';
 import { readSideFile, removeSideFile, writeSideFile } from './side-file.ts';
 
 export const layoutOf = ({
@@ -106,11 +106,7 @@ function resumeStored(
 ): ResumedSums | string {
   const stored = readSums(paths, facts.definition.name);
   if (typeof stored === 'string') return stored;
-  return resumeSums(
-    { ...stored, isCopy: stored.isCopy || isLogDoubted(paths, facts) },
-    facts,
-    plan,
-  );
+  return resumeSums({ ...stored, isCopy: stored.isCopy || isLogRestored(facts) }, facts, plan);
 }
 
 /** The sums that will be certain after `plan` and `open`, for commands on an inactive mirror. */

@@ -170,25 +170,27 @@ test('a first activation does not take the log disk of another mirror', async ()
 });
 
 test.each([
-  { otherLog: { serial: null }, isCompared: true },
-  { otherLog: {}, isCompared: false },
+  { otherLog: { serial: null }, isDoubted: true },
+  { otherLog: {}, isDoubted: false },
 ])(
   'after a crash, a log without a serial number is doubted only beside another such log: %o',
-  async ({ otherLog: facts, isCompared }) => {
-    const [first, second] = newDisks(2);
+  async ({ otherLog: facts, isDoubted }) => {
+    const [first, stale] = newDisks(2);
     const [log, otherLog] = [...newDisks(1, { serial: null }), ...newDisks(1, facts)];
-    const mirror = await mirrorOn([first, second], log.path);
+    const mirror = await mirrorOn([first, stale], log.path);
     const images = ['a', 'b'].map((name) => `${mirror.directory}/${name}.img`);
     await mirror.do('create', 'n', ...images, '--size', '512K', '--nosync', '--log', otherLog.path);
     await mirror.do('activate', 'n', '--detach');
     await mirror.do('deactivate', 'n');
+    await mirror.do('deactivate', 'm', '--yes');
+    await stale.unplug();
+    const newer = Buffer.alloc(4 * KIB, 2);
+    await write(mirror, newer);
     await mirror.kill();
-    // The crash has interrupted a write.
-    first.medium.write(Buffer.alloc(4 * KIB, 2), 0, false);
-    await reboot(first, second, ...(isCompared ? [otherLog, log] : [log, otherLog]));
-    const { stdout, stderr } = await mirror.run('activate', 'm', '--detach');
-    expect(`${stdout}${stderr}`.includes('so the legs are compared')).toBe(isCompared);
-    await mirror.run('wait', 'm', '--until', 'idle');
-    expect((await mirror.status()).mismatchedRegions).toBe(isCompared ? 1 : 0);
+    await reboot(first, stale, ...(isDoubted ? [otherLog, log] : [log, otherLog]));
+    const { stderr } = await mirror.run('activate', 'm', '--detach');
+    expect(stderr.includes('may be that of another mirror')).toBe(isDoubted);
+    await mirror.inSync();
+    expect(stale.medium.bytes.subarray(0, newer.length)).toEqual(newer);
   },
 );
