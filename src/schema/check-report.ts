@@ -252,6 +252,19 @@ export function countMismatches({ differing }: Pick<CheckReport, 'differing'>): 
   return differing.reduce((sum, value, place) => (place % 2 === 0 ? sum : sum + value), 0);
 }
 
+/** The number of mismatched regions before `first`, and from `end` on. */
+export function countMismatchesOutside(
+  report: Pick<CheckReport, 'differing'>,
+  { first, end }: Pick<CheckReport, 'first' | 'end'>,
+): number {
+  let inside = 0;
+  for (let place = 0; place < report.differing.length; place += 2) {
+    const [start = 0, length = 0] = report.differing.slice(place, place + 2);
+    inside += Math.max(0, Math.min(start + length, end) - Math.max(start, first));
+  }
+  return countMismatches(report) - inside;
+}
+
 export const countUncompared = (found: CheckReport | null): number =>
   countMismatches({ differing: found?.imported?.uncompared ?? [] });
 

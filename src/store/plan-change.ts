@@ -181,7 +181,7 @@ function formatAnswer(
   }
   // `status` advises these changes itself.
   if (change.change === 'clearLeg' || change.change === 'moveLeg') {
-    return `${named}; it may have been changed, so recovery overwrites it, except for blocks that match their checksums and bytes that no other leg can read`;
+    return `${named}, but what is there now is another disk or may have been changed, so recovery overwrites it, except for blocks that match their checksums and bytes that no other leg can read`;
   }
   return `${named}; to keep it, first follow the advice of: ${status}`;
 }

@@ -190,6 +190,21 @@ test('a leg that was away stays after its replacement only if a block has failed
   expect(await run(`${held}; advice 1 | yes; status m`)).toContain('state: OK');
 });
 
+const REPLACED = `${ROTTEN}; ${ALONE}; leg replace m b c`;
+
+test('leg replace says that a leg which was away may stay, and advises a wait that ends', async () => {
+  expect(await run(REPLACED)).toMatch(/b may have the only right .* --until idle && .* status m/);
+  const status = await run(`${REPLACED}; await; status m`);
+  expect(status).toMatch(/mirrorctl leg remove m \S*b\b/);
+});
+
+test('the removal of a leg that was away advises the check that computes the missing sums', async () => {
+  const removed = `${REPLACED}; sleep 10; leg remove m b | yes`;
+  expect(await run(removed)).toMatch(/checksums.*: mirrorctl check m$/m);
+  expect(await run(`${removed}; status m`)).not.toContain('cover 100');
+  expect(await run(`${removed}; check m; status m`)).toContain('cover 100');
+});
+
 test('after a crash, status counts the tentative sums, and says that the legs are compared', async () => {
   const status = await run(`${ROTTEN}; status m`);
   expect(status).toContain('the next activation compares them');

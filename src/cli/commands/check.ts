@@ -1,6 +1,6 @@
 /** `mirrorctl check NAME`: compares the legs region by region, and shows progress and result. */
 
-import { EXIT, type ExitCode } from '../../core/errors.ts';
+import { EXIT, type ExitCode, expected, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { formatBytes, formatLegCount, formatRegions } from '../../core/sizes.ts';
@@ -22,6 +22,7 @@ import type { Mirror } from '../../mirror/mirror.ts';
 import type { AllowedCheck } from '../../mirror/mirror-access.ts';
 import {
   type CheckReport,
+  countMismatchesOutside,
   hasComparedAll,
   isFaultless,
   outdatedIn,
@@ -172,7 +173,7 @@ async function printPlan(
   environment.print(`${formatCheckPlan(check, request)}\n`);
   const { loss } = await findLossOfRepair(mirror, check.definition, request, null);
   if (loss !== null) environment.print(`${mirror.name}: ${printable(loss)}\n`);
-  const repairLoss = joinLosses(formatRepairLoss(check.definition, request), loss);
+  const repairLoss = joinLosses(await describeRepair(check, request), loss);
   if (isRepair(request)) foreseeLoss(environment, joinLosses(repairLoss, otherLoss));
   return EXIT.ok;
 }
@@ -181,16 +182,17 @@ async function printPlan(
 async function confirmRepair(
   environment: Environment,
   mirror: Mirror,
-  { definition }: MirrorCheck,
+  check: MirrorCheck,
   request: StartCheck,
   flags: Flags,
   otherLoss: string | null,
 ): Promise<AllowedCheck> {
+  const { definition } = check;
   const { loss, allowed } = await withCheckProgress(environment, flags, mirror.name, (onLook) =>
     findLossOfRepair(mirror, definition, request, onLook),
   );
   if (loss !== null && flags.has('yes')) printNotes(environment, [loss], mirror.name);
-  const repairLoss = joinLosses(formatRepairLoss(definition, request), loss);
+  const repairLoss = joinLosses(await describeRepair(check, request), loss);
   const findKnownLoss = async () =>
     (await findLossOfRepair(mirror, definition, request, null)).loss;
   const known = flags.has('yes') ? null : await findKnownLoss();
@@ -339,6 +341,17 @@ function formatCheckPlan(
   const unasked = heals && isActive ? 'damaged blocks would be healed' : 'nothing would be changed';
   const then = isRepair(request) ? `differences would be repaired from ${source}` : unasked;
   return `${definition.name}: ${amount} of ${formatLegCount(definition.legs.length)} would be compared${how}; ${then}`;
+}
+
+/** The leg of `--from` becomes the primary, which also changes reads outside the repaired regions. */
+async function describeRepair(check: MirrorCheck, request: StartCheck): Promise<string> {
+  const loss = formatRepairLoss(check.definition, request);
+  if (request.repairFrom === null) return loss;
+  const report = await check.lastReport().catch(expected);
+  const others = report instanceof MirrorError ? 0 : countMismatchesOutside(report, request);
+  if (others === 0) return loss;
+  const source = check.definition.legs[request.repairFrom]?.path;
+  return `${loss}; the legs also differ in ${formatRegions(others)} elsewhere, where clients may then read the version of ${source}, because it will be the primary`;
 }
 
 function formatRepairLoss(

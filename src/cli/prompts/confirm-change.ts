@@ -20,10 +20,12 @@ import type { NamedChange } from '../../engine/changes/named-change.ts';
 import type { DeviceGrowth } from '../../mirror/attach/grow-attached-device.ts';
 import type { PlannedMirrorChange } from '../../mirror/changes/change-mirror.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
-import type { LegPlace } from '../../schema/definition.ts';
+import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { formatPlace } from '../../schema/definition.ts';
 import { typedName } from '../../schema/leg-names.ts';
 import { textOf } from '../../schema/settings/setting-report.ts';
+import { hasProblem } from '../../schema/status/diagnosis.ts';
+import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import {
   commandsToFinishCopy,
   commandsToStartCopy,
@@ -31,6 +33,7 @@ import {
 } from '../../schema/status/wait-advice.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readStoredSettings } from '../../state-dir/settings-file.ts';
+import { findStateFile } from '../../state-dir/state-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 import { formatEarlierCopy, formatRemovedLeg } from '../output/format-removed-leg.ts';
@@ -52,6 +55,7 @@ export async function changeMirror(
     if (planned.isActive) await warnBeforeChange(environment, mirror, planned.change);
     await confirmPlan(environment, flags, mirror, planned);
     printNotes(environment, planned.missingProtection, planned.definition.name);
+    const ofSums = adviseOnSums(mirror.paths, planned);
     const plan = dryRun ? planned.plan : await planned.apply();
     const nextStep = dryRun ? null : await adviseOnCopy(mirror, planned, plan);
     const outcome = { ...planned, plan, dryRun, paths: mirror.paths, nextStep };
@@ -59,7 +63,7 @@ export async function changeMirror(
     const lines = [...formatChange(outcome), ...formatRemoved(outcome)];
     if (dryRun || outcome.plan.sizeBytes <= planned.definition.sizeBytes) {
       printAnswer(environment, flags, document, lines);
-      const advice = dryRun ? planned.ways : await planned.adviseOnUndoing();
+      const advice = dryRun ? planned.ways : [...(await planned.adviseOnUndoing()), ...ofSums];
       printNotes(environment, advice.map(formatStep), mirror.name);
       return EXIT.ok;
     }
@@ -120,7 +124,32 @@ async function adviseOnCopy(
     return step('to see the copy: ', command`mirrorctl status ${mirror.name}`);
   const isRunning = commandsToStartCopy(definition, status).length === 0;
   const sentence = isRunning ? 'recovery is running: ' : 'to start the copy: ';
-  return step(sentence, ...commandsToFinishCopy(definition, status));
+  const staying = findStayingLeg(mirror.paths, definition, status);
+  if (staying === undefined) return step(sentence, ...commandsToFinishCopy(definition, status));
+  return step(
+    `${staying.path} may have the only right version of some blocks, and then stays until you remove it; ${sentence}`,
+    ...commandsToStartCopy(definition, status),
+    command`mirrorctl wait ${mirror.name} --until idle`,
+    command`mirrorctl status ${mirror.name}`,
+  );
+}
+
+/** A leg that is being replaced, but may outlast the copy. Then the mirror does not get in sync. */
+function findStayingLeg(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  status: MirrorStatus,
+): LegStatus | undefined {
+  const hasHeldLeg = hasProblem(status, ['leg-held'], { ifUnknown: false });
+  return status.legs.find(({ works, data }, leg) => {
+    if (definition.legs[leg]?.stage !== 'leaving') return false;
+    if (hasHeldLeg && data !== 'complete') return true;
+    return works === false && isUnheard(paths, definition, leg);
+  });
+}
+
+function isUnheard(paths: StatePaths, definition: MirrorDefinition, leg: number): boolean {
+  return Boolean(findStateFile(paths, definition)?.legs[leg]?.damage?.unheard?.length);
 }
 
 function formatAfterGrowth(attached: DeviceGrowth | null, step: string | undefined): string[] {
@@ -136,7 +165,8 @@ function refuseOneLeg({ canAsk }: Environment, flags: Flags, planned: PlannedMir
   if (change.change !== 'removeLeg' || plan.loss === null || canAsk || flags.has('yes')) return;
   const leg = findLegIndex(definition, change.leg);
   const word = typedName(definition.legs, leg) ?? leg;
-  const hint = `to confirm, add --yes; to replace it: mirrorctl leg replace ${definition.name} ${word} NEW`;
+  const replace = `; to replace it: mirrorctl leg replace ${definition.name} ${word} NEW`;
+  const hint = `to confirm, add --yes${definition.legs[leg]?.stage === 'leaving' ? '' : replace}`;
   throw new MirrorError('LEG_NEEDED', plan.loss, { path: change.leg.path }, hint);
 }
 
@@ -154,6 +184,15 @@ function formatRemoved({ definition, removed, plan }: Outcome): string[] {
   const { offline } = definition.legs[removed.index] ?? {};
   const copy = formatRemovedLeg({ status: removed, offline, isCompleteCopy: plan.isCompleteCopy });
   return [printable(`${definition.name}: the removed leg ${removed.path} ${copy}`)];
+}
+
+/** Where a leg is unheard, blocks stay without checksums. Call it before its record is removed. */
+function adviseOnSums(paths: StatePaths, planned: PlannedMirrorChange): Advice {
+  const { definition, removed, isActive } = planned;
+  if (removed === undefined || !isUnheard(paths, definition, removed.index)) return [];
+  const start = isActive ? [] : [commandToActivate(definition)];
+  const check = command`mirrorctl check ${definition.name}`;
+  return [step('some blocks may lack checksums; to compute them: ', ...start, check)];
 }
 
 /** Whether the change adds and removes no leg, so that one line replaces the plan. */

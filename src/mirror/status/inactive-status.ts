@@ -292,6 +292,7 @@ function syncStateIn(facts: MirrorFacts): LegSyncState {
   const inSync = online.filter(
     (leg) =>
       (records?.[leg]?.missesSince ?? null) === null &&
+      (leg === facts.primary || !facts.staleLegs?.includes(leg)) &&
       withoutBytes(wholeOf(definition), legs[leg]?.current ?? []).length === 0,
   );
   return { primary: legIndex(facts.primary ?? definition.source), online, inSync };

@@ -17,7 +17,7 @@ import { LINE_AFTER_SOURCE } from '../../engine/changes/last-backup.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { rememberAddresses } from '../../legs/remote/own-address.ts';
-import type { MirrorDefinition } from '../../schema/definition.ts';
+import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import { describePartial, isPartial } from '../../schema/partial-leg.ts';
 import { BackupFile, TroubleFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
@@ -65,10 +65,11 @@ export async function prepareJoin(
     source &&
     (await StoredMirror.with(known, (one) => new RollbackHold(paths, one).findObstacle()));
   const partial = await findPartialSource(definition, source);
+  const missed = source && describeMissedWrites(log, definition, source);
   return {
     // Otherwise the store says what it has found, and the servers are asked only once.
     notes: dryRun ? [...(await predict(request, log, definition)), ...clientsAfter(gap).notes] : [],
-    loss: joinLosses(rollback, partial && describePartial(partial), loss, question),
+    loss: joinLosses(rollback, partial && describePartial(partial), loss, missed, question),
     acquire: (wait) =>
       acquire(
         known,
@@ -80,6 +81,17 @@ export async function prepareJoin(
       ),
     close: () => lock.release(),
   };
+}
+
+/** Null: the log knows of no write that the source lacks. */
+function describeMissedWrites(
+  log: LogSummary,
+  definition: MirrorDefinition,
+  source: LegPlace,
+): string | null {
+  const id = log.table.legs[definition.legs.findIndex((leg) => isSameLeg(leg, source))];
+  if (id === undefined || id === log.primary || log.isComplete(id)) return null;
+  return `leg ${source.path} may have missed writes, and copying from it would undo them; a leg that is away keeps its version until you choose one`;
 }
 
 /** The path of a named source whose label calls it partial. */

@@ -6,7 +6,16 @@ import { lock, touch } from '../support/file-tools.ts';
 import { Inbox } from '../support/hooks.ts';
 import { ModelLeg } from '../support/model-leg.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
-import { bootNewMachine, eventually, fs, KIB, poll, scratchDirectory } from '../support/stage.ts';
+import {
+  bootNewMachine,
+  eventually,
+  fs,
+  KIB,
+  pass,
+  poll,
+  scratchDirectory,
+} from '../support/stage.ts';
+import { summedMirror } from '../support/summed-mirror.ts';
 
 const SIZE = 64 * KIB;
 const [OURS, THEIRS] = [1, 2];
@@ -147,4 +156,17 @@ test('a lost leg that returns with other writes is a further alert, with other a
   await poll(() => inbox.healths).toEqual(['degraded']);
   await bringBack();
   await poll(() => mirror.do('events', 'm')).toMatch(/still DEGRADED: .*two versions/);
+});
+
+test('after a crash, leg clear does not take a blank file for the leg that may have the right data', async () => {
+  const { mirror, client, legs } = await summedMirror(2);
+  const [, lost = ''] = legs;
+  await pass(6000);
+  await client.write(0, new Uint8Array(4 * KIB).fill(OURS));
+  await mirror.kill();
+  fs.rmSync(lost);
+  await mirror.activate();
+  makeFile(lost, 4096 * KIB, 'zero');
+  const { stderr } = await mirror.run('leg', 'clear', 'm', '1');
+  expect(stderr).toMatch(/may have the right data .* is another disk .*CONFIRMATION_NEEDED/);
 });

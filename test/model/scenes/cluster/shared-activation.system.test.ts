@@ -69,3 +69,43 @@ test('an offline leg becomes the source when the other one is gone', async () =>
   reader.close();
   expect((await first.status()).legs[1]).toMatchObject({ primary: true, state: 'alive' });
 });
+
+/** Leg 0 has missed a write, and the server of leg 1 is gone. */
+async function withoutCompleteLeg() {
+  const { first, legs } = await createMirror(['a', 'b']);
+  const writer = await first.serve();
+  await legs[0].kill('SIGTERM');
+  await writer.write(0, new Uint8Array(4096).fill(2));
+  writer.close();
+  await first.do('deactivate', 'm');
+  await legs[1].kill('SIGTERM');
+  await legs[0].start();
+  return { mirror: first, legs };
+}
+
+test('status does not advise to replace the only complete leg', async () => {
+  const { mirror } = await withoutCompleteLeg();
+  const { action } = (await mirror.status()).attention;
+  expect(action).toContain('activate m --source LEG');
+  expect(action).not.toContain('leg replace');
+});
+
+test('the question of --source says that the leg has missed writes, and only then', async () => {
+  const { mirror, legs } = await withoutCompleteLeg();
+  const ask = async (leg) => (await mirror.run('activate', 'm', '--source', leg)).stderr;
+  expect(await ask('0')).toMatch(/ may have missed writes.* away .*CONFIRMATION_NEEDED/);
+  await legs[1].start();
+  expect(await ask('1')).toContain('CONFIRMATION_NEEDED');
+  expect(await ask('1')).not.toContain('missed writes');
+});
+
+test('the refusal to remove a leg that is being replaced does not advise to replace it', async () => {
+  const { mirror } = await withoutCompleteLeg();
+  await mirror.activate('--source', '0', '--yes');
+  const [fresh] = await serveLegs(['c']);
+  const replaced = await mirror.do('leg', 'replace', 'm', '1', fresh.uri);
+  await mirror.do('wait', 'm', '--until', 'idle');
+  const { stderr } = await mirror.run('leg', 'remove', 'm', '1');
+  expect(stderr).toMatch(/LEG_NEEDED.*add --yes$/m);
+  expect(replaced).toContain('--until idle');
+});

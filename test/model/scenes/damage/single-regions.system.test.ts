@@ -39,3 +39,17 @@ test.each(['active', 'inactive', 'in etcd'])('a mirror that is %s', async (kind)
     [7, 0],
   ]);
 });
+
+test.each(['active', 'inactive', 'in etcd'])(
+  'the question says that the leg will serve the other mismatches: %s',
+  async (kind) => {
+    const { mirror, files } = await createMirror(kind);
+    if (kind !== 'inactive') await mirror.activate();
+    for (const region of [2, 5]) overwrite(files[1] ?? '', region * REGION, Uint8Array.of(7));
+    await mirror.run('check', 'm');
+    const ask = async (regions: string) =>
+      (await mirror.run('check', 'm', '--repair', '--from', '1', '--regions', regions)).stderr;
+    expect(await ask('2')).toMatch(/also differ in 1 region .* primary.*CONFIRMATION_NEEDED/);
+    expect(await ask('2-5')).not.toContain('also differ');
+  },
+);
