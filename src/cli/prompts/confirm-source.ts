@@ -1,6 +1,6 @@
 /** Prepares an activation, and adds the right data that `--source` or `--init-log` would overwrite to its question. */
 
-import { MirrorError } from '../../core/errors.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { DaemonParent } from '../../daemon/process/background-process.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
@@ -28,7 +28,8 @@ export async function prepareWithSource(
   const prepare = (): Promise<PreparedActivation> =>
     mirror.prepareActivation(request, parent?.lock).catch(async (error: unknown) => {
       const needsYes = error instanceof MirrorError && error.code === 'CONFIRMATION_NEEDED';
-      if (!needsYes || leg === null || !asksAboutSource(environment, flags)) throw error;
+      if (!needsYes || leg === null) throw error;
+      if (!asksAboutSource(environment, flags)) throw await withAllLosses(error, mirror, request);
       const forced = await mirror.prepareActivation({ ...request, confirmed: true });
       return { ...forced, loss: joinLosses(error.message, forced.loss) };
     });
@@ -59,6 +60,21 @@ export async function prepareWithSource(
     notes: [...prepared.notes, ...notes],
     loss: joinLosses(loss, prepared.loss),
   };
+}
+
+/** A stale source ends the plan early, but the `--yes` that the refusal asks for agrees to all of it. */
+async function withAllLosses(
+  refusal: MirrorError,
+  mirror: Mirror,
+  request: ActivationRequest,
+): Promise<MirrorError> {
+  const whole = { ...request, confirmed: true, dryRun: true };
+  const forced = await mirror.prepareActivation(whole).catch(expected);
+  if (forced instanceof MirrorError) return refusal;
+  forced.close();
+  if (forced.loss === null) return refusal;
+  const { code, message, facts, advice } = refusal;
+  return new MirrorError(code, `${message}; ${forced.loss}`, facts, advice, refusal);
 }
 
 /** The place of a log that is lost is not written, because the log moves. */

@@ -192,3 +192,17 @@ describe('files', () => {
     expect((await mirror.run('activate', 'm', '--detach')).stderr).toContain('used apart');
   });
 });
+
+test.each(['--detach', '--dry-run'])(
+  'without a terminal, the refusal of a stale source names another disk that it overwrites: %s',
+  async (flag) => {
+    const { mirror, client } = await DiskMirror.on('SATA');
+    await writeWithoutSecondLeg(mirror, client);
+    const stranger = new ModelDisk();
+    stranger.medium.write(block(LATER), 0, false);
+    await reboot(stranger, mirror.disks[1]);
+    const { stderr } = await mirror.run('activate', 'm', '--source', '1', flag);
+    expect(stderr).toContain('CONFIRMATION_NEEDED');
+    expect(stderr).toMatch(new RegExp(`leg ${stranger.path} holds .*, which will be overwritten`));
+  },
+);
