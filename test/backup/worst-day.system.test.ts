@@ -48,7 +48,7 @@ test('legs whose places are gone are succeeded by --new-leg, and a foreign one i
   expect((await m.run('backup rollback m --yes')).stderr).toContain('add --new-leg NEW');
   fs.writeFileSync(m.at('new'), randomBytes(4 * MIB));
   expect((await m.run('backup rollback m --new-leg new')).stderr).toMatch(
-    /new holds .*will be overwritten.*b.img does not exist, and is overwritten when it returns/,
+    /new holds .*will be overwritten.*b.img does not exist, and keeps its data until/,
   );
   await followAdvice(m, old, ['new']);
   expect((await m.mirror.status()).attention.action).toContain('leg replace m b.img NEW');

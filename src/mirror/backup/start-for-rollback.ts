@@ -116,7 +116,7 @@ async function planFromAnyLeg(
     ...losses.map(({ text }) => text),
     ...next.legs.flatMap(({ path, offline }, leg) =>
       (causes[leg] || offline) && leg !== source
-        ? `${causes[leg] ?? `leg ${path} is offline`}, and is overwritten when it returns`
+        ? `${causes[leg] ?? `leg ${path} is offline`}, and keeps its data until \`leg clear\` overwrites it`
         : [],
     ),
   );

@@ -169,6 +169,7 @@ test('a mirror that has lost its legs gets a whole backup on two new ones, or no
   await m.mirror.activate();
   await m.mirror.inSync();
   expect([holds(m, 'd.img'), holds(m, 'e.img')]).toEqual([true, true]);
+  expect(await m.mirror.status()).toMatchObject({ health: 'ok', legs: { length: 2 } });
 });
 
 const [byHand, singleFile] = [recipe('Back up by hand'), recipe('Restore single files')];
