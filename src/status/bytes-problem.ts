@@ -4,6 +4,7 @@ import { type Advice, type Attention, command, prefixed, type Step, step } from 
 import { type ByteRanges, bytesIn, endOf } from '../core/byte-ranges.ts';
 import { MirrorError } from '../core/errors.ts';
 import { formatBytes, formatCount } from '../core/sizes.ts';
+import { SECTOR_BYTES } from '../core/units.ts';
 import { LOST_RANGES_MAX } from '../engine/trust/bad-bytes.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 
@@ -13,6 +14,7 @@ interface NamedMirror {
 }
 
 const NAMED_RANGES_MAX = 3;
+const PAGE_BYTES = 4096;
 const OVERWRITE = [step('write these bytes through the mirror, for example from a backup')];
 
 /** `8 KiB at bytes 0-4095, 65536-69631` */
@@ -27,9 +29,13 @@ export const actionToBringBack = (name: string, leg: number | string): Step =>
   step('to bring back the offline leg: ', command`mirrorctl leg clear ${name} ${leg}`);
 
 /** `first`: the steps that let legs answer which could not be asked. */
-export function actionForUnreadable({ name, log }: NamedMirror, first: Advice = []): Advice {
+export function actionForUnreadable(
+  { name, log }: NamedMirror,
+  ranges: ByteRanges,
+  first: Advice = [],
+): Advice {
   const write = first.length === 0 ? OVERWRITE : [...first, ...prefixed('otherwise ', OVERWRITE)];
-  if (log.type === 'etcd') return write;
+  if (log.type === 'etcd') return [...write, ...actionToZero(ranges)];
   return [...write, step('to go on without them: ', command`mirrorctl recovery skip ${name}`)];
 }
 
@@ -55,7 +61,26 @@ export const actionToTakeStale = (name: string, leg: number): Step =>
   step('to take them, perhaps outdated: ', command`mirrorctl recovery skip ${name} --from ${leg}`);
 
 export function lostAttention(ranges: ByteRanges): Attention {
-  return { status: `lost: ${formatByteRanges(ranges)}; reads of them fail`, action: OVERWRITE };
+  const action = [...OVERWRITE, ...actionToZero(ranges)];
+  return { status: `lost: ${formatByteRanges(ranges)}; reads of them fail`, action };
+}
+
+/**
+ * For the first range. A file system may not write its free space for years, and backups fail until then.
+ * While it is mounted, it could give these bytes to a new file before the command runs.
+ */
+function actionToZero([first]: ByteRanges): Advice {
+  if (first === undefined) return [];
+  const { offset, length } = first;
+  // A direct write needs whole sectors, and a buffered one would first read the rest of its page.
+  const unit = offset % PAGE_BYTES === 0 && length % PAGE_BYTES === 0 ? PAGE_BYTES : SECTOR_BYTES;
+  const place = [`bs=${unit}`, `seek=${offset / unit}`, `count=${length / unit}`];
+  return [
+    step(
+      'if no file needs them, unmount the mirror, and if `status` still names them, write zeroes to the DEVICE of `attach`: ',
+      command`dd if=/dev/zero of=DEVICE ${place} oflag=direct conv=nocreat,notrunc,fsync`,
+    ),
+  ];
 }
 
 /** Throws NOT_PERMITTED if `ranges` cannot be recorded beside the bytes that are `lost` already. */
@@ -68,7 +93,10 @@ export function refuseAcceptance(
     throw new MirrorError('NOT_PERMITTED', message, { mirror: name }, hint);
   };
   if (log.type === 'etcd')
-    refuse(`${name} has a log in etcd, which cannot record lost bytes`, OVERWRITE);
+    refuse(
+      `${name} has a log in etcd, which cannot record lost bytes`,
+      actionForUnreadable({ name, log }, ranges),
+    );
   if (ranges.length + lost.length <= LOST_RANGES_MAX) return;
   const message = `${name} would have more than ${formatCount(LOST_RANGES_MAX)} ranges of lost bytes`;
   refuse(message, 'deactivate the mirror, and copy the leg with ddrescue');

@@ -159,7 +159,7 @@ export function unreadableAttention(seen: ActiveObservation): Attention {
     ([leg]) => staleBytesOn(seen, leg).length > 0,
   );
   toAsk.push(...stale.map(([leg]) => actionToTakeStale(definition.name, leg)));
-  const actions = [actionForUnreadable(definition, toAsk)];
+  const actions = [actionForUnreadable(definition, unreadable, toAsk)];
   if (isDamaged || healingStopped) actions.push(adviseOnDamage(damage)?.action ?? []);
   const ways = new Map(actions.flat().map((way) => [formatStep(way), way]));
   const unasked = formatFailing(failing.map(({ path }) => path));

@@ -9,7 +9,7 @@ import { findCommand } from '../../src/cli/main.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 
 const QUOTED = /\\.|'[^']*'/gs;
-const PROGRAM = /(?<=^|: |then )(mirrorctl|systemctl|kill|losetup|truncate|chown|rm|env) /;
+const PROGRAM = /(?<=^|: |then )(mirrorctl|systemctl|kill|losetup|truncate|chown|rm|env|dd) /;
 /** A shell would only split them at the spaces. */
 const PLAIN_WORDS = /^\w+( [\w./:=,-]+)+$/;
 const PLACEHOLDER = /^(LEG|NEW|PATH|PLACE|SIZE)$/;

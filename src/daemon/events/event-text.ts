@@ -174,7 +174,7 @@ function formatBytesEvent(
     const { status, action } = lostAttention(ranges);
     return notice('bytes-lost', 'bad', status, { ...fields, action: formatAdvice(action) });
   }
-  const action = formatAdvice(actionForUnreadable(definition));
+  const action = formatAdvice(actionForUnreadable(definition, ranges));
   return notice('bytes-unreadable', 'bad', formatUnreadable(ranges, []), { ...fields, action });
 }
 

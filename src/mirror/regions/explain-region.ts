@@ -388,7 +388,7 @@ function withBadBytes(explanation: Explanation, status: MirrorStatus, region: nu
       : [
           {
             status: formatUnreadable(unreadable, []),
-            action: actionForUnreadable(status, toAsk),
+            action: actionForUnreadable(status, unreadable, toAsk),
           },
         ]),
     ...(lost.length === 0 ? [] : [lostAttention(lost)]),

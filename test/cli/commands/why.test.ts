@@ -265,7 +265,9 @@ test('why names the bytes of the region that are unreadable or lost', async () =
   });
   expect(await explain(CLEAN, { lostRanges: ranges }, '3')).toMatchObject({
     because: expect.arrayContaining(['lost: 2 KiB at bytes 12288-14335; reads of them fail']),
-    next: 'nothing until the next write; write these bytes through the mirror, for example from a backup',
+    next: expect.stringMatching(
+      /^nothing until the next write; write these bytes .*: dd .* bs=512 seek=24 count=4 /,
+    ),
   });
   expect((await explain(CLEAN, { lostRanges: ranges }, '4')).next).toBe(
     'nothing until the next write',

@@ -143,7 +143,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
   'file-unreadable': { remedy: MEND_FILE },
   'bytes-lost': {
     remedy:
-      'Write them through the mirror, for example by restoring [the affected file](repairing.md#which-file-is-affected).',
+      'Write them through the mirror, for example by restoring [the affected file](repairing.md#which-file-is-affected). If they are free space now, [write zeroes there](repairing.md#bad-sectors).',
   },
   'core-log': { remedy: 'Run `mirrorctl activate m0 --detach`.' },
   'copy-planned': {
