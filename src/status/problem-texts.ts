@@ -613,7 +613,9 @@ export function healedAttention({ definition, engine }: ActiveObservation): Prob
     const each = counts.map((one, leg) => `${formatCount(one)} on ${definition.legs[leg]?.path}`);
     return {
       status: `all legs had wrong blocks (${each.join(', ')}), so the cause may not be a disk; all of that damage is repaired`,
-      action: [step(CHECK_SHARED_PARTS)],
+      action: [
+        step(`${CHECK_SHARED_PARTS}, then: `, command`mirrorctl acknowledge ${definition.name}`),
+      ],
       headline: 'All legs had damage, now repaired',
     };
   }
