@@ -107,7 +107,10 @@ export function withHeldLegs(found: ProblemText | null, seen: Observation): Prob
   const status = [found.status, ...held].join('; ');
   const { leg = -1 } = found;
   const hasReturned = seen.source === 'daemon' && seen.legProblems[leg]?.kind === 'returned';
-  const isAtHand = seen.canServe && (hasReturned || seen.legs[leg]?.fault === 'offline');
+  const isGone =
+    seen.source === 'daemon' ? seen.targets[leg]?.leadsTo === 'gone' : seen.faults[leg]?.isGone;
+  const isOnlyOffline = seen.legs[leg]?.fault === 'offline' && !isGone;
+  const isAtHand = seen.canServe && (hasReturned || isOnlyOffline);
   const action = isAtHand && legs[leg]?.damage.disputed ? chooseVersion(seen, leg) : found.action;
   return { ...found, status, action };
 }

@@ -7,7 +7,7 @@
 
 import { type Advice, command, formatStep, type Step, step } from '../../core/advice.ts';
 import { attempt, EXIT, type ExitCode, expected, MirrorError } from '../../core/errors.ts';
-import { printable } from '../../core/printable.ts';
+import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes, formatDuration, formatRegions } from '../../core/sizes.ts';
 import type { ChangePlan, PlannedLeg } from '../../daemon/control/protocol/change-plan.ts';
 import {
@@ -127,7 +127,7 @@ async function adviseOnCopy(
   const staying = findStayingLeg(mirror.paths, definition, status);
   if (staying === undefined) return step(sentence, ...commandsToFinishCopy(definition, status));
   return step(
-    `${staying.path} may have the only right version of some blocks, and then stays until you remove it; ${sentence}`,
+    `${quoted(staying.path)} may have the only right version of some blocks, and then stays until you remove it; ${sentence}`,
     ...commandsToStartCopy(definition, status),
     command`mirrorctl wait ${mirror.name} --until idle`,
     command`mirrorctl status ${mirror.name}`,
