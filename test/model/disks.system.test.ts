@@ -50,6 +50,12 @@ test.each(
       'deactivate m; swap a b; mend 0',
     'a USB disk without a label goes on after a loose cable, while an equal one is away':
       'bare-usb 2; sleep 3; unplug b; sleep 4; unplug a; plug a; write 0+8k; sleep 3; flush; mend 0',
+    'a USB disk without a label gets its unflushed writes again, after an equal one was given up':
+      'bare-usb 2; sleep 3; write 82432+512; unplug b; unplug a slowly; sleep 8; plug a; sleep 1; ' +
+      'read 82432+512; flush; mend 0',
+    'unflushed writes are also repeated on the disk that was given up, in the enclosure of the other':
+      'bare-usb 2; sleep 3; write 82432+512; unplug b; unplug a slowly; sleep 8; swap a b; plug b; ' +
+      'sleep 1; read 82432+512; flush',
     'a server takes back a visited disk without a serial number, so that the status can name it':
       'nameless-served 2; unplug a; sleep 3; visit a 60k+4k; mend 1',
     'the advice names no leg of which it is unknown which disk it is':

@@ -13,7 +13,7 @@
  * that no backend or thread has to open it.
  */
 
-import type { ByteRange } from '../../core/byte-ranges.ts';
+import { type ByteRange, type ByteRanges, joinRanges, withoutBytes } from '../../core/byte-ranges.ts';
 import { DISK_DOUBT_EVERY_MS, DISK_DOUBT_MS } from '../../core/time-limits.ts';
 import { byteOffset, type LegIndex } from '../../core/units.ts';
 import { hasFlag, UNKNOWN_HEAD, withFlag, withHead } from '../../schema/stamp-notes.ts';
@@ -24,7 +24,7 @@ import type { OpenDevice } from '../open/open-device.ts';
 import { replaceOpenFile } from '../syscalls/file-calls.ts';
 import { ConcurrentSyncs } from './concurrent-syncs.ts';
 import { HeadCopy, headBytes } from './disk-head.ts';
-import { UnflushedWrites, type Write } from './unflushed-writes.ts';
+import { rangeOf, UnflushedWrites, type Write } from './unflushed-writes.ts';
 
 /** Further writes wait for a flush, which begins at half of this. */
 const KEPT_BYTES_MAX = 64 * 1024 * 1024;
@@ -93,6 +93,8 @@ export class RemovableDisk {
   #ownFlush: FlushOperation | null = null;
   /** The error of a flush of its own, which the next flush of a client must get. */
   #unreported: IoError | null = null;
+  /** The bytes of the unflushed writes that it had when it was given up. Null: they are not known. */
+  #droppedBytes: ByteRanges | null = null;
   #mayBeNeeded = true;
   #now = 0;
   #doubtsFrom = 0;
@@ -337,6 +339,7 @@ export class RemovableDisk {
   /** Fails the operations that wait, and all further ones. */
   giveUp(): void {
     this.#enter('given-up');
+    this.#droppedBytes = this.lacks === 'nothing' ? this.#writes.ranges : null;
     this.discardWrites();
   }
 
@@ -392,13 +395,24 @@ export class RemovableDisk {
   }
 
   #adoptWritesOf(other: RemovableDisk): void {
-    // A disk that was given up has dropped its writes, so only its departure says whether it had any.
-    if (other.state === 'given-up' && !hasFlag(other.departure?.stamp ?? null, 'unflushed')) return;
+    if (other.state === 'given-up' && this.#makesUpFor(other)) return;
     if (other.lacks !== 'nothing') this.#writes.skip();
     const waiting = other.#waiting.map(({ operation }) => operation).filter(isWrite);
     for (const write of [...other.#writes.repetitions(this.place.leg), ...waiting]) {
       this.#writes.keep({ ...write, fua: false });
     }
+  }
+
+  /**
+   * A disk that was given up has dropped its writes. It lacks nothing if this one repeats all their bytes,
+   * because the kept writes are the latest ones.
+   */
+  #makesUpFor(other: RemovableDisk): boolean {
+    if (!hasFlag(other.departure?.stamp ?? null, 'unflushed')) return true;
+    const dropped = other.#droppedBytes;
+    if (dropped === null) return false;
+    const repeated = joinRanges(this.#writes.repetitions(this.place.leg).map(rangeOf));
+    return withoutBytes(dropped, repeated).length === 0;
   }
 
   #repeat(writes: readonly Write[], ended: Done, next = 0): void {

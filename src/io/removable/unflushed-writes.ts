@@ -70,6 +70,11 @@ export class UnflushedWrites {
     return this.#lastCopied > this.flushed ? 'copies' : 'nothing';
   }
 
+  /** The bytes of the kept writes that are not durable. */
+  get ranges(): ByteRanges {
+    return joinRanges(this.#kept.filter(({ isDurable }) => !isDurable));
+  }
+
   /** The write has ended, and its data is still valid. */
   keep(write: Write): void {
     this.latest += 1;
