@@ -56,6 +56,8 @@ test.each(
     'unflushed writes are also repeated on the disk that was given up, in the enclosure of the other':
       'bare-usb 2; sleep 3; write 82432+512; unplug b; unplug a slowly; sleep 8; swap a b; plug b; ' +
       'sleep 1; read 82432+512; flush',
+    'leg clear of an inactive mirror keeps what tells its USB disk from the complete one':
+      'bare-usb 3; unplug b; unplug c; sleep 3; visit c 60k+4k; write 4608+512; restart a; mend 1',
     'a server takes back a visited disk without a serial number, so that the status can name it':
       'nameless-served 2; unplug a; sleep 3; visit a 60k+4k; mend 1',
     'the advice names no leg of which it is unknown which disk it is':
@@ -85,6 +87,12 @@ test.each([
   ['plug a; sleep 3; leg remove m b', 'may have the right data'],
 ])('a doubt does not end without a word by: %s', async (steps, answer) => {
   expect(await lastAnswer(`sata 2; ${AWAY_FOR_LONG}; ${steps}`)).toContain(answer);
+});
+
+test('a cleared USB disk does not pass for the complete one in its enclosure', async () => {
+  const cleared = 'unplug b; sleep 3; write 4608+512; flush; restart a b; leg clear m b --yes';
+  const swapped = `unplug a; unplug b; visit b 0+4k; swap a b; plug a; plug b; ${ACTIVATE}`;
+  expect(await lastAnswer(`bare-usb 2; ${cleared}; ${swapped}`)).toContain('LEG_CHANGED');
 });
 
 test('a disk that is late for an activation in doubt is not held', async () => {

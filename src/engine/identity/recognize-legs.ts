@@ -113,7 +113,7 @@ export function recognizeLegs(
       ? { kind: 'foreign', reason }
       : leg && judgeLeg(mirror, records[index] ?? null, leg);
   });
-  const disks = judgeDisks(judged, withDefinedDisks(records, legs), found);
+  const disks = judgeDisks(judged, withDefinedDisks(records, legs, found), found);
   const ambiguous = isNew ? findConfusableLegs(definition, found).map(legIndex) : disks.ambiguous;
   const served = judged.map((verdict, leg) =>
     isServing(disks.services[leg]) ? acceptedAs(records[leg]) : verdict,
@@ -278,9 +278,17 @@ function acceptedAs(record: LegRecord | undefined): LegJudgement {
 }
 
 /** The record of a leg that was added to the inactive mirror says nothing about its disk yet. */
-function withDefinedDisks(records: readonly LegRecord[], legs: Recognizable['legs']): LegRecord[] {
+function withDefinedDisks(
+  records: readonly LegRecord[],
+  legs: Recognizable['legs'],
+  found: Found,
+): LegRecord[] {
   return records.map((record, leg) => {
-    const { mayOverwrite, seen } = legs[leg] ?? {};
+    const { mayOverwrite, seen, definedOn } = legs[leg] ?? {};
+    // `leg clear` drops the stamp that tells this disk from the others. It needs none while it stays.
+    const stamp = found[leg]?.stamp ?? null;
+    const hasStayed = Boolean(definedOn?.start) && definedOn?.start === startOf(stamp);
+    if (record.isFormerCopy && record.stamp === null && hasStayed) return { ...record, stamp };
     if (record.identity !== null || mayOverwrite === undefined) return record;
     return { ...record, identity: mayOverwrite, stamp: seen?.stamp ?? null };
   });

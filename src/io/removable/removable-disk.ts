@@ -13,7 +13,12 @@
  * that no backend or thread has to open it.
  */
 
-import { type ByteRange, type ByteRanges, joinRanges, withoutBytes } from '../../core/byte-ranges.ts';
+import {
+  type ByteRange,
+  type ByteRanges,
+  joinRanges,
+  withoutBytes,
+} from '../../core/byte-ranges.ts';
 import { DISK_DOUBT_EVERY_MS, DISK_DOUBT_MS } from '../../core/time-limits.ts';
 import { byteOffset, type LegIndex } from '../../core/units.ts';
 import { hasFlag, UNKNOWN_HEAD, withFlag, withHead } from '../../schema/stamp-notes.ts';

@@ -164,7 +164,7 @@ async function readMirror(
     outOfSync: null,
     isBlank: async (leg) =>
       stateFile !== null && needsCopy(legs.verdicts[leg] ?? null, isMove, syncState),
-    estimateCopy: (next) => estimateCopy(next, definition.sizeBytes, isMove, newFile),
+    estimateCopy: (next) => estimateCopy(next, definition.sizeBytes, change, newFile),
   };
 }
 
@@ -207,7 +207,7 @@ async function applyChange(
 ): Promise<ChangePlan> {
   const { before, definition, stateFile, devices, fileGrowth, logGrowth } = planned;
   storeNewPaths(paths, followed);
-  const next = await withNewDisk(planned);
+  const next = await withNewDisk(planned, planned.change);
   if (definition.sizeBytes < before.sizeBytes) {
     new BackupFile(paths, before.name).storeLine(LINE_AFTER_SHRINKING);
     shrinkSums(paths, before.name, definition.sizeBytes);
@@ -237,11 +237,10 @@ async function applyChange(
 }
 
 /** The definition that says which disk the change has named, unless the state file knows that. */
-async function withNewDisk({
-  definition,
-  change,
-  stateFile,
-}: PlannedChange): Promise<MirrorDefinition> {
+async function withNewDisk(
+  { definition, stateFile }: NextMirror,
+  change: MirrorChange,
+): Promise<MirrorDefinition> {
   const place = addedPlace(change) ?? clearedPlace(change);
   const index = definition.legs.findIndex((leg) => place !== null && isSameLeg(leg, place));
   const leg = definition.legs[index];
@@ -389,16 +388,16 @@ async function openNextDevices(
   return (await openAvailable(requests, mayBeMissing, findOfflineLegs(next))).devices;
 }
 
-/**
- * What the next activation will copy. `sizeBytes`: before the change, as files are extended later.
- * `mayBeRefused`: legs move one at a time, so the activation may need further ones.
- */
+/** What the next activation will copy. `sizeBytes`: before the change, as files are extended later. */
 async function estimateCopy(
-  { definition, stateFile, devices, logGrowth }: NextMirror,
+  next: NextMirror,
   sizeBytes: ByteCount,
-  mayBeRefused: boolean,
+  change: MirrorChange,
   newFile: string | undefined,
 ): Promise<CopyEstimate> {
+  const { stateFile, devices, logGrowth, formerCopies } = next;
+  // The activation tells the disk of a former copy from the others by what the definition says of it.
+  const definition = formerCopies.length > 0 ? await withNewDisk(next, change) : next.definition;
   const nextStateFile = stateFile === null ? null : matchLegs(definition, stateFile);
   const device = devices[definition.legs.length];
   const area = device === undefined ? null : readLogArea(definition, device);
@@ -415,7 +414,8 @@ async function estimateCopy(
     const { copyRegions, copyBytes, sourcePath, reason } = plan.value;
     return { copyRegions, copyBytes, sourcePath, reason };
   }
-  if (!mayBeRefused) throw plan.error;
+  // Legs move one at a time, so the activation may need further ones.
+  if (change.change !== 'moveLeg') throw plan.error;
   return {
     copyRegions: RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes).regionCount,
     copyBytes: definition.sizeBytes,
