@@ -35,6 +35,7 @@ import type { ActivationWait } from '../../daemon/control-sockets.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { sleep, within } from '../../io/timers.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
+import { outageIn } from '../../nbd/client/client-error.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { etcdUriOf } from '../../schema/etcd-uri.ts';
 import type { EventFields } from '../../schema/event.ts';
@@ -245,10 +246,11 @@ export class SharedSession {
     const ready = node.runUntil(() => node.client.phase === 'ready');
     // While the mirror waits for a leg, each gets its full time.
     const silent = ready.then(() => (this.obstacle === null ? [...node.client.barredLegs] : []));
-    const [attached] = await Promise.all([
-      attachLegs(this.stored, stored, ownerOf(stored, owner), silent),
-      ready,
-    ]);
+    const attach = () => attachLegs(this.stored, stored, ownerOf(stored, owner), silent);
+    const [first] = await Promise.all([attach(), ready]);
+    // A server may have taken its disk back while this node has waited for the legs to cut off others.
+    const wasAway = [...first.missing.values()].some((error) => outageIn(error) === 'away');
+    const attached = wasAway ? await attach() : first;
     await this.#refuseFormerMachine();
     refuseSetBack(definition, stored, attached.missing);
     return attached;
