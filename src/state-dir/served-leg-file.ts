@@ -52,6 +52,8 @@ const reader = object(
     identity: nullable(text),
     /** Of a disk that can be unplugged. */
     connection: optional(connection),
+    /** See `ServedData.labelledLeg`. */
+    labelledLeg: optional(text),
     /** See `FoundLeg.absence`. */
     absence: optional(text),
     sizeBytes: count,
@@ -71,7 +73,7 @@ const reader = object(
   'refuse',
 );
 type Stored = ValueOf<typeof reader>;
-type OptionalKey = 'seen' | 'labelMove' | 'sentLabel' | 'connection' | 'absence';
+type OptionalKey = 'seen' | 'labelMove' | 'sentLabel' | 'connection' | 'labelledLeg' | 'absence';
 export type ServedLeg = Omit<Stored, OptionalKey | 'otherUse'> &
   Partial<Pick<Stored, OptionalKey>> & {
     readonly otherUse?: (OtherUse & { readonly label?: string | undefined }) | undefined;

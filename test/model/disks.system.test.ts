@@ -60,6 +60,17 @@ test.each(
       'bare-usb 3; unplug b; unplug c; sleep 3; visit c 60k+4k; write 4608+512; restart a; mend 1',
     'a server takes back a visited disk without a serial number, so that the status can name it':
       'nameless-served 2; unplug a; sleep 3; visit a 60k+4k; mend 1',
+    'a restart does not hide the visit of a served disk without a serial number':
+      'nameless-served 2; unplug b; sleep 8; visit b 16k+4k; restart x b a',
+    'a second restart does not hide that visit':
+      'nameless-served 2; unplug b; sleep 8; visit b 16k+4k; restart x b a; restart a b; mend 0',
+    'an activation after a restart notices the visit of an outdated served disk without a serial number': `nameless-served 2; write 116k+8k; unplug a; flush; sleep 3; visit a 0+4k; restart b a; ${ACTIVATE}`,
+    'a served disk without a serial number returns by itself after a long absence':
+      'nameless-served 2; unplug b; sleep 720; mend 0',
+    'the advice works for a served disk without a serial number that was visited, and then away for long':
+      'nameless-served 2; unplug b; write 4k+8k; sleep 8; visit b 0+4k; restart a b; ' +
+      `${ACTIVATE}; unplug b; sleep 720; mend 0`,
+    'an activation uses a served disk that has returned while it waited for the legs': `etcd 2; unplug b; sleep 8; crash; unplug a; plug a; ${ACTIVATE}`,
     'the advice names no leg of which it is unknown which disk it is':
       'bare-usb 2; unplug b; sleep 3; visit b 4k+4k; unplug a; swap b a; mend 1',
   }),

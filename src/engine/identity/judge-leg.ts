@@ -200,7 +200,7 @@ export function wasChangedUnserved(known: KnownLeg, found: FoundLeg): boolean {
   if (known.stamp === null) return true;
   // The count of writes of a disk ends when it is unplugged, or its system is restarted.
   const kind = mediumKind(known.identity);
-  const isDisk = kind === 'disk' || kind === 'enclosure';
+  const isDisk = kind === 'disk' || kind === 'enclosure' || kind === 'nameless';
   return isDisk && compareStamps(known.stamp, found.stamp) === 'unknown';
 }
 

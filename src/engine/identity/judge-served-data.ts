@@ -6,7 +6,9 @@
 
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { NO_LINEAGE } from '../../schema/lineage.ts';
+import { mediumKind } from '../../schema/medium.ts';
 import type { Connection } from '../../schema/recorded-state.ts';
+import { compareHeads } from '../../schema/stamp-notes.ts';
 import {
   compareMedia,
   type FoundLeg,
@@ -25,6 +27,8 @@ export interface ServedData {
   readonly identity: string | null;
   readonly stamp: string | null;
   readonly connection?: Connection | undefined;
+  /** The leg that the label named when the disk was last seen. */
+  readonly labelledLeg?: string | undefined;
   readonly sizeBytes: number;
 }
 
@@ -50,9 +54,22 @@ export function judgeServedData(
   const unlabelled = { ...found, label: null, labelFault: undefined, isEmpty };
   const verdict = judgeLeg({ ...NO_LINEAGE, uuid: '' }, known, unlabelled);
   if (verdict.kind === 'diverged') return 'changed';
+  const now = { identity: found.identity, labelledLeg: found.label?.leg };
+  if (isKnownByLabel(before, now) && compareHeads(stamp, found.head) === 'other') return 'changed';
   const continuity = continuityOf(serviceOf({ known, found: unlabelled, verdict }));
   if (continuity !== 'unknown') return before.sizeBytes <= sizeBytes ? continuity : 'changed';
   return found.label?.leg === uuid ? 'labelled' : 'unknown';
+}
+
+type LabelledDisk = Pick<ServedData, 'identity' | 'labelledLeg'>;
+
+/**
+ * A disk without a serial number has another identity after a restart. Its label does not prove that it
+ * has the same data, because a clone has it too. But what was recorded against the disk still counts.
+ */
+export function isKnownByLabel(before: LabelledDisk, now: LabelledDisk): boolean {
+  const isNameless = [before, now].every(({ identity }) => mediumKind(identity) === 'nameless');
+  return isNameless && now.labelledLeg !== undefined && now.labelledLeg === before.labelledLeg;
 }
 
 /** A server knows no other leg, so a better one may be at hand. */

@@ -27,7 +27,7 @@ import {
   startOf,
   UNRECOGNIZABLE,
 } from '../../engine/identity/judge-leg.ts';
-import { judgeServedData } from '../../engine/identity/judge-served-data.ts';
+import { isKnownByLabel, judgeServedData } from '../../engine/identity/judge-served-data.ts';
 import type { Backend } from '../../io/backend.ts';
 import { type DeviceContent, readContent } from '../../io/identity/device-content.ts';
 import { readBootId } from '../../io/identity/device-identity.ts';
@@ -130,7 +130,9 @@ export class LegServer {
     const before = readServedLeg(paths, name);
     const next = nextState(before, bootId, device, sizeBytes);
     this.sizeBytes = next.sizeBytes;
-    const isSameMedium = before !== null && isSameIdentity(before.identity, next.identity);
+    const isSameMedium =
+      before !== null &&
+      (isSameIdentity(before.identity, next.identity) || isKnownByLabel(before, next));
     this.#state = isSameMedium ? this.#carryOver(before, next) : next;
     writeServedLeg(paths, name, this.#state);
     this.#dataPath = openPath({ backend: 'auto', direct });
@@ -178,10 +180,17 @@ export class LegServer {
   #noteLabel(label: LegLabel | null, isWritten: boolean): void {
     this.#watch.noteLabel(label);
     // A disk that has left has no place for a label either, but may have got the previous offer.
-    if (isWritten) this.#labels = { written: label, offered: null };
+    if (isWritten) this.#noteWritten(label);
     // A mirror keeps sending it, also to a leg that it has taken out, and that must not pass for a decision.
     const sentLabel = isWritten ? undefined : keyOf(label);
     if (sentLabel !== this.#state.sentLabel) this.#record({ ...this.#state, sentLabel });
+  }
+
+  #noteWritten(label: LegLabel | null): void {
+    this.#labels = { written: label, offered: null };
+    const labelledLeg = label?.leg;
+    if (this.#disk === null || labelledLeg === this.#state.labelledLeg) return;
+    this.#record({ ...this.#state, labelledLeg });
   }
 
   #followDisk(backend: Backend): ServedDisk {
@@ -211,7 +220,7 @@ export class LegServer {
     this.onUpkeep(`${this.#device.path} is back as ${device.path}`);
     this.#device = device;
     this.#watch.device = device;
-    this.#labels = { written: found.label, offered: null };
+    this.#noteWritten(found.label);
     if (data === 'changed') this.#watch.distrust({ by: 'another computer', isSure: true });
     else if (data === 'unknown') this.#becomeData(randomUUID(), null);
     else if (hasLostWrites) this.#beginIncarnation();
@@ -369,7 +378,7 @@ export class LegServer {
     // The disk may be about to leave. Then its writes are repeated when it returns.
     if (isWritten === null && !this.#hasLabelFailed) await this.#disk?.settle();
     if (this.#disk?.isAway) return false;
-    if (isWritten) this.#labels = { written: label, offered: null };
+    if (isWritten) this.#noteWritten(label);
     // Each incarnation begins with a label, so a label that fails again begins no further one.
     if (isWritten === null && !this.#hasLabelFailed) this.#beginIncarnation();
     this.#hasLabelFailed = isWritten === null;
@@ -512,7 +521,16 @@ function nextState(
   const found = { ...examined, identity, stamp: stampOf(range) };
   const continuity = judgeServedData(before, found, sizeBytes);
   const { connection } = found;
-  const now = { schema: 1, stamp: null, bootId, identity, connection, ...served } as const;
+  const labelledLeg = device.isRemovable ? found.label?.leg : undefined;
+  const now = {
+    schema: 1,
+    stamp: null,
+    bootId,
+    identity,
+    connection,
+    labelledLeg,
+    ...served,
+  } as const;
   const other = { ...now, id: randomUUID(), life: randomUUID() };
   if (before === null || continuity === 'unknown') return { ...other, owner: null };
   const { seen } = before;
