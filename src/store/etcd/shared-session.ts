@@ -35,7 +35,6 @@ import type { ActivationWait } from '../../daemon/control-sockets.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { sleep, within } from '../../io/timers.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
-import { outageIn } from '../../nbd/client/client-error.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { etcdUriOf } from '../../schema/etcd-uri.ts';
 import type { EventFields } from '../../schema/event.ts';
@@ -249,7 +248,7 @@ export class SharedSession {
     const attach = () => attachLegs(this.stored, stored, ownerOf(stored, owner), silent);
     const [first] = await Promise.all([attach(), ready]);
     // A server may have taken its disk back while this node has waited for the legs to cut off others.
-    const wasAway = [...first.missing.values()].some((error) => outageIn(error) === 'away');
+    const wasAway = [...first.missing.values()].some(({ facts: { outage } }) => outage === 'away');
     const attached = wasAway ? await attach() : first;
     await this.#refuseFormerMachine();
     refuseSetBack(definition, stored, attached.missing);
