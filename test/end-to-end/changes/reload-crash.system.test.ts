@@ -21,7 +21,7 @@ const MIRRORCTL = path.resolve(import.meta.dirname, '../../../bin/mirrorctl');
 const SIZE = 4 * MIB;
 const STRACE = ['-f', '-o', '/dev/null', '-e', 'trace=fsync'];
 /** More than any change needs. */
-const WRITES_MAX = 32;
+const WRITES_MAX = 48;
 /**
  * Before it serves, the first activation replaces the state file and the definition, then twice the
  * state file and once the definition (engine/activation/record-order.ts), and stores the paths of the
