@@ -488,7 +488,8 @@ function describeLook({ definition, primary }: ActiveObservation): ProblemText {
   };
 }
 
-export function recoveryAttention(seen: ActiveObservation): ProblemText {
+/** Null: nothing is left to copy, and the replaced leg stays only because it was not compared. */
+export function recoveryAttention(seen: ActiveObservation): ProblemText | null {
   const { name, legs } = seen.definition;
   if (seen.showsOneLeg) return describeLook(seen);
   const outOfSync = formatOutOfSync(seen);
@@ -513,6 +514,8 @@ export function recoveryAttention(seen: ActiveObservation): ProblemText {
   const behind = seen.engine.online.filter(
     (leg) => !seen.engine.inSync.includes(leg) && legs[leg]?.stage !== 'leaving',
   );
+  const isLeavingAway = leaving >= 0 && !seen.engine.online.includes(leaving as LegIndex);
+  if (isLeavingAway && behind.length === 0 && countUncompared(seen.check) > 0) return null;
   const ofOneLeg = leaving >= 0 && behind[0] === leaving + 1 ? 'LEG is being rebuilt' : undefined;
   return {
     status: `${replacement}${outOfSync}, recovery is running`,

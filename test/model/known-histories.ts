@@ -80,6 +80,8 @@ export const KNOWN_HISTORIES = {
   'a leg that was used directly needs a decision also after an absence': `${SUMMED}; use a 44k+4k; leave a; ${ACTIVATE}; crash; return a; ${ACTIVATE}; mend 0`,
   'the advice for repaired damage on all legs has a command': `${SUMMED}; ${ACTIVATE}; damage b 44k+4k; check m; damage a 44k+4k; check m; advice 0`,
   'a held leg that is offline and gone is not offered as the source': `create m a b --size 48k --region-size 8k; leg replace m b c; leg remove m b; ${ACTIVATE}; leg fail m c; leave a; leave c; mend 5`,
+  'a replaced leg that was never compared is not said to be recovering':
+    'create m a b --size 48k --region-size 8k; restore-state 1; import m b a; unreadable b 24k+4k; check m; leg fail m b | yes; mend 5',
   'an import does not copy damage over the right leg': `${TWO}; damage a 0+4k; lose-state; import m a b; ${ACTIVATE}; read 0+4k; sleep 1; read 0+4k; read 0+4k; mend 0`,
   'an import of equal legs neither writes nor asks': `${TWO}; lose-state; import m a b; ${ACTIVATE}; sleep 5; read 0+48k`,
   'a former leg does not count for a missing one': `${TWO}; leave b; ${ACTIVATE}; leg replace m b c; sleep 5; leg fail m a; write 0+4k; lose-state; return b; import m a b`,
