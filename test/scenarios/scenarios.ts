@@ -510,6 +510,8 @@ const LOG_COMMANDS = [
     expect((await scene.json('log verify m --legs')).level).toBe('legs');
   }),
   scenario('log edit', async (scene) => {
+    // An edit that changes nothing is not refused, and the last scenario may have left these regions marked.
+    if (scene.is('active')) await scene.deactivate().then(() => scene.activate());
     await scene.do('log edit m --set-dirty 2,5 --yes');
     expect((await scene.do('activate m --detach')).stderr).toContain(' 2 of ');
   }),
