@@ -391,6 +391,8 @@ const CHECKS = [
     await scene.do('set m checksums=on');
     await scene.write();
     expect((await scene.status()).checksums?.coveredBytes).toBeGreaterThan(0);
+    // The check that computes the checksums would change the status during the next dry run.
+    if (scene.is('active')) await scene.do('wait m --until idle');
     if (!scene.hasChecksums) await scene.do('set m checksums=');
   }),
   scenario('set backups', async (scene) => {
