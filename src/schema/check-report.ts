@@ -247,6 +247,15 @@ export function checkStatusOf(
   };
 }
 
+/** The report for legs that have other paths now. `legs`: in the order of the report. */
+export function withLegPaths(found: CheckReport, legs: readonly string[]): CheckReport {
+  const imported = found.imported && {
+    ...found.imported,
+    voters: found.imported.voters.map((path) => legs[found.legs.indexOf(path)] ?? path),
+  };
+  return { ...found, legs, imported };
+}
+
 /** The number of mismatched regions. */
 export function countMismatches({ differing }: Pick<CheckReport, 'differing'>): number {
   return differing.reduce((sum, value, place) => (place % 2 === 0 ? sum : sum + value), 0);

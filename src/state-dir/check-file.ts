@@ -19,6 +19,7 @@ import {
   checkReport,
   type Damage,
   unrepairedIn,
+  withLegPaths,
 } from '../schema/check-report.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { isOfLaterVersion, record, withRepairHint } from './json-file.ts';
@@ -56,11 +57,7 @@ export function readCheckAtNewPaths(
   const { report, error } = readCheckFile(paths, stored);
   if (report === null) return { report, error };
   const legs = present.legs.map(({ path }) => path);
-  const imported = report.imported && {
-    ...report.imported,
-    voters: report.imported.voters.map((path) => legs[report.legs.indexOf(path)] ?? path),
-  };
-  return { report: { ...report, legs, imported }, error };
+  return { report: withLegPaths(report, legs), error };
 }
 
 /** The regions in which checks have left the legs different, or have yet to compare them. */

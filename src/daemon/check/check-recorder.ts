@@ -18,6 +18,7 @@ import {
   isComplete,
   lastCompleteAt,
   unrepairedIn,
+  withLegPaths,
 } from '../../schema/check-report.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { Throttle } from '../../schema/throttle.ts';
@@ -210,11 +211,7 @@ export class CheckRecorder {
     const report = this.#report;
     if (report === null) return;
     const legs = report.legs.map((path, leg) => pathOf(legIndex(leg)) ?? path);
-    const imported = report.imported && {
-      ...report.imported,
-      voters: report.imported.voters.map((path) => legs[report.legs.indexOf(path)] ?? path),
-    };
-    this.#report = { ...report, legs, imported };
+    this.#report = withLegPaths(report, legs);
   }
 
   add(finding: CheckFinding): void {
