@@ -93,6 +93,7 @@ export const KNOWN_HISTORIES = {
   'a check of imported legs that differ does not succeed': `${TWO}; lose-state; import m a b; damage a 0+4k; check m`,
   'an import brings the protections back, or names them': `${SUMMED}; ${ACTIVATE}; set m backups=on ${HOOK}=true; lose-state; import m a b`,
   'an import that was interrupted can be repeated': `${TWO}; lose-state; import m a b | crash 2; mend 0`,
+  'a source is not offered for replacement before its first copy': `${TWO}; lose-state; create m a b --size 48k --region-size 8k | yes; leave a; advice 5`,
   'a crash in the first activation leaves the legs of a former mirror usable': `${TWO}; lose-state; ${TWO} | yes; ${ACTIVATE} | crash 14; mend 0`,
   'the advice names the leg for which the comparison after an import waits': `create m a b c ${SIZE}; lose-state; import m c b a; leave c; mend 5`,
   'a check after a crash does not cost the sum that decides its mismatch': `${SUMMED} --log core; ${ACTIVATE}; crash; damage a 0+4k; check m; ${ACTIVATE}; sleep 1; read 0+4k`,

@@ -12,7 +12,7 @@ import { legIndex } from '../../core/units.ts';
 import { withTakenPaths } from '../../daemon/disk-names.ts';
 import { followLegs, legPathsIn } from '../../daemon/renamed-legs.ts';
 import type { LegSyncState } from '../../engine/changes/change-rules.ts';
-import { wholeOf } from '../../engine/changes/last-copy.ts';
+import { isRecordedInSync, wholeOf } from '../../engine/changes/last-copy.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { canCreate } from '../../legs/check-new-legs.ts';
 import type { LegFault } from '../../legs/examine-legs.ts';
@@ -287,11 +287,11 @@ function stateOfLeg(
 function syncStateIn(facts: MirrorFacts): LegSyncState {
   const { legs, definition } = copiesIn(facts);
   const online = legs.flatMap(({ isOnline }, leg) => (isOnline ? [legIndex(leg)] : []));
-  const records = facts.stateFile.ok ? facts.stateFile.value?.legs : undefined;
+  const { isShared, stateFile } = facts;
   // As a change sees it: a leg that still waits for recovery is not in sync, even if it has missed nothing.
   const inSync = online.filter(
     (leg) =>
-      (records?.[leg]?.missesSince ?? null) === null &&
+      (isShared || !stateFile.ok || isRecordedInSync(definition, stateFile.value, leg)) &&
       (leg === facts.primary || !facts.staleLegs?.includes(leg)) &&
       withoutBytes(wholeOf(definition), legs[leg]?.current ?? []).length === 0,
   );

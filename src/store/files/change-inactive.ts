@@ -24,7 +24,7 @@ import {
   previousLegs,
 } from '../../engine/changes/change-rules.ts';
 import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
-import { wholeOf } from '../../engine/changes/last-copy.ts';
+import { isRecordedInSync, wholeOf } from '../../engine/changes/last-copy.ts';
 import {
   type FoundLeg,
   isProved,
@@ -349,7 +349,6 @@ function withNewStamps(
   };
 }
 
-/** Before the first activation only the source is in sync, unless the legs were declared equal. */
 function findSyncState(
   definition: MirrorDefinition,
   { stateFile, blank }: RecognizedLegs,
@@ -357,11 +356,9 @@ function findSyncState(
 ): LegSyncState {
   const primary = stateFile?.primary ?? definition.source;
   const online = found.flatMap((leg, index) => (isMissing(leg) ? [] : [legIndex(index)]));
-  const inSync = online.filter((leg) => {
-    if (blank.includes(leg)) return false;
-    if (stateFile === null) return leg === primary || definition.syncIntent === 'nosync';
-    return stateFile.legs[leg]?.missesSince === null;
-  });
+  const inSync = online.filter(
+    (leg) => !blank.includes(leg) && isRecordedInSync(definition, stateFile, leg),
+  );
   return { primary, online, inSync };
 }
 
