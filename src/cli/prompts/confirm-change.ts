@@ -6,7 +6,14 @@
  */
 
 import { type Advice, command, formatStep, type Step, step } from '../../core/advice.ts';
-import { attempt, EXIT, type ExitCode, expected, MirrorError } from '../../core/errors.ts';
+import {
+  attempt,
+  EXIT,
+  type ExitCode,
+  expected,
+  MirrorError,
+  tryOrNull,
+} from '../../core/errors.ts';
 import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes, formatDuration, formatRegions } from '../../core/sizes.ts';
 import type { ChangePlan, PlannedLeg } from '../../daemon/control/protocol/change-plan.ts';
@@ -32,7 +39,7 @@ import {
   commandToActivate,
 } from '../../schema/status/wait-advice.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
-import { readStoredSettings } from '../../state-dir/settings-file.ts';
+import { readSettings, readStoredSettings } from '../../state-dir/settings-file.ts';
 import { findStateFile } from '../../state-dir/state-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
@@ -118,7 +125,7 @@ async function adviseOnCopy(
 ): Promise<Step | null> {
   if (copyRegions === 0 || keepsLegs(change)) return null;
   const definition = await mirror.definition();
-  if (!isActive) return step('to start the copy: ', commandToActivate(definition));
+  if (!isActive) return await adviseOnStart(mirror, definition);
   const status = await mirror.activeStatus().catch(expected);
   if (status instanceof MirrorError)
     return step('to see the copy: ', command`mirrorctl status ${mirror.name}`);
@@ -132,6 +139,17 @@ async function adviseOnCopy(
     command`mirrorctl wait ${mirror.name} --until idle`,
     command`mirrorctl status ${mirror.name}`,
   );
+}
+
+async function adviseOnStart(mirror: Mirror, definition: MirrorDefinition): Promise<Step> {
+  const needsAllLegs = tryOrNull(() => readSettings(mirror.paths, definition).degraded) === 'no';
+  if (needsAllLegs && (await mirror.status()).legs.some(({ works }) => works === false)) {
+    return step(
+      'degraded=no forbids a start while a leg is out; to see the ways on: ',
+      command`mirrorctl status ${mirror.name}`,
+    );
+  }
+  return step('to start the copy: ', commandToActivate(definition));
 }
 
 /** A leg that is being replaced, but may outlast the copy. Then the mirror does not get in sync. */

@@ -109,6 +109,17 @@ describe('a missing leg', () => {
     expect((await mirror.status()).attention.action).toContain(advice);
   });
 
+  test('that is replaced gets no advice that degraded=no refuses', async () => {
+    await mirror.do('set', 'm', 'degraded=no');
+    const replace = (leg, name) => mirror.do('leg', 'replace', 'm', leg, `${legs[0]}.${name}`);
+    expect(await replace(legs[1], 'new')).toContain('the copy: mirrorctl activate m --detach');
+    await mirror.do('leg', 'remove', 'm', `${legs[0]}.new`);
+    away(legs[1]);
+    expect(await replace(legs[1], 'newer')).toContain('to see the ways on: mirrorctl status m');
+    const advice = 'mirrorctl activate m --degraded auto --detach';
+    expect((await mirror.status()).attention.action).toContain(advice);
+  });
+
   test('is blamed on the option if the setting allows a start', async () => {
     away(legs[1]);
     expect(await plan('--degraded', 'no')).toContain('omit --degraded no');
