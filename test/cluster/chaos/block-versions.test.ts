@@ -15,3 +15,22 @@ test.each([
   versions.begin(0, 30);
   expect(versions.findFault(image, earliest)).toBe(fault);
 });
+
+test('a loss excuses only the writes before it that were not flushed', () => {
+  const versions = new BlockVersions();
+  const write = (block: number, at: number) =>
+    Object.assign(versions.begin(block, at), { acknowledgedAt: at + 1 });
+  const oldest = () => [0, 1, 2, 3].map((block) => versions.oldestAt(block, 99));
+  write(0, 10);
+  versions.noteDeactivation();
+  write(1, 20).isFlushed = true;
+  write(1, 30);
+  write(2, 30);
+  write(3, 50);
+  expect(oldest()).toEqual([1, 2, 1, 1]);
+  versions.noteLoss(40);
+  versions.noteDeactivation();
+  expect(oldest()).toEqual([1, 1, 0, 1]);
+  expect(versions.findFault([1, 1, 0, 1], 99)).toBeNull();
+  expect(versions.findFault([1, 0, 0, 1], 99)).toContain('version 0 of block 1 was replaced');
+});

@@ -84,7 +84,7 @@ const endAt = startedAt + Number(values.minutes) * 60_000;
 /** A short run has time for both kinds of rounds. */
 const roundMs = Math.min(ROUND_MS_MAX, (endAt - startedAt) / 3);
 const directory = mkdtempSync(path.join(existsSync('/dev/shm') ? '/dev/shm' : os.tmpdir(), 'mc-'));
-const load = new VerifiedLoad(new SeededRandom(Number(values.seed) + 1), SIZE_BYTES);
+const load = new VerifiedLoad(new SeededRandom(Number(values.seed) + 1), SIZE_BYTES, findLoss);
 const failures: string[] = [];
 const backupDirectory = inDirectory('backups');
 let isShared = false;
@@ -162,6 +162,13 @@ async function startCluster(): Promise<void> {
 
 function observe(): Observation {
   return JSON.parse(readFileSync(inDirectory('observation'), 'utf8'));
+}
+
+/** Waits for the observer, which may be behind the nodes. */
+async function findLoss(): Promise<number> {
+  const since = Date.now();
+  await waitFor(() => observe().at > since);
+  return observe().lostAt;
 }
 
 function hasSucceeded(running: Promise<void>): Promise<boolean> {
@@ -304,7 +311,7 @@ function isInSync(): Promise<boolean> {
   return waitFor(() => observe().at > since && observe().isRedundant);
 }
 
-/** A lost cache contains acknowledged data, so the other leg must have all of it. */
+/** A leg loses its cache only while the other one has all writes. Then it takes a second fault to lose any. */
 async function nextFault(running: Iterable<Promise<void>>): Promise<Fault> {
   for (;;) {
     const fault = randomFault();
@@ -397,6 +404,7 @@ async function checkAll(): Promise<void> {
   await load.readAll(serving.name, programs[nodes.indexOf(serving)]?.socket ?? '', NAME);
   await Promise.all(nodes.filter((node) => node !== serving).map((node) => node.stop('SIGTERM')));
   await serving.stop('SIGTERM');
+  load.noteDeactivation(observe().lostAt);
   const [first, second] = legs.map(({ name }) => readFileSync(inDirectory(`${name}.img`)));
   const at = first?.findIndex((byte, index) => byte !== second?.[index]);
   if (at !== -1) failures.push(`the legs differ at byte ${at}`);
@@ -453,7 +461,8 @@ async function run(): Promise<void> {
     await runRound();
     rounds += 1;
   } while (failures.length === 0 && goesOn() && values.failovers === '0');
-  const { keptExtents } = observe();
+  const { keptExtents, lostAt } = observe();
+  if (lostAt > 0) say('the log has recorded a loss of unflushed writes');
   say(`${keptExtents} × an extent was kept marked`);
   if (hasRandomFaults && keptExtents === 0) failures.push('no extent was kept marked');
 }

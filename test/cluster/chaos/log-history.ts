@@ -37,6 +37,12 @@ class LogState {
     return this.keys.has('alone') && isFree ? own : '';
   }
 
+  /** A loss was recorded after the restart of the leg, so the regions that it lacks may become torn instead. */
+  isExcused(leg: string): boolean {
+    const restart = this.keys.get(`restarted/${leg}`)?.value;
+    return Boolean(restart) && (this.keys.get('loss')?.revision ?? 0) > Number(restart);
+  }
+
   below(prefix: string): Change[] {
     return [...this.keys.values()].filter(({ key }) => key.startsWith(prefix));
   }
@@ -82,6 +88,7 @@ export class LogHistory {
       const found = [
         ...checkNodes(before, after),
         ...checkPrimary(before, after),
+        ...checkLoss(before, after),
         ...this.#checkRecovery(before, after),
       ];
       this.violations.push(...found.map((text) => `revision ${revision}: ${text}`));
@@ -96,7 +103,9 @@ export class LogHistory {
   }
 
   *#checkRecovery(before: LogState, after: LogState): Generator<string> {
-    for (const region of onlyIn(before.damage, after.damage).map(regionOf)) {
+    for (const item of onlyIn(before.damage, after.damage)) {
+      const region = regionOf(item);
+      if (before.isExcused(nameOf(item)) && after.damage.has(`${region} torn`)) continue;
       const claim =
         [...before.claims].find((one) => regionOf(one) === region) ?? before.passedBy(region);
       // The mark need not appear: if the legs were flushed meanwhile, the transaction clears it, too.
@@ -130,6 +139,16 @@ function* checkNodes(before: LogState, after: LogState): Generator<string> {
     if (expected.every((name) => after.damage.has(`${regionOf(mark)} ${name}`))) continue;
     yield `the mark of the dead node ${nameOf(mark)} in region ${regionOf(mark)} is lost`;
   }
+}
+
+/** A loss excuses reads of old data, so it must have a cause. Its value is the leg that has lost its cache. */
+function* checkLoss(before: LogState, after: LogState): Generator<string> {
+  const loss = after.keys.get('loss');
+  if (loss === undefined || loss === before.keys.get('loss')) return;
+  const leg = loss.value ?? '';
+  const isNewLife = after.keys.get(`life/${leg}`) !== before.keys.get(`life/${leg}`);
+  if (!isNewLife && !before.keys.has(`restarted/${leg}`))
+    yield 'writes are given up although no leg has restarted';
 }
 
 function* checkPrimary(before: LogState, { primary, damage }: LogState): Generator<string> {

@@ -3,6 +3,8 @@
  *
  *   latest version that was acknowledged when the read began ≤ version read ≤ latest version written
  *
+ * Clients flush now and then, because a loss that the log records excuses other writes (block-versions.ts).
+ *
  * Each write of a block has the next version. A machine that was cut off may still have writes, so the
  * check also finds those that reach a leg too late, and those that a client repeats although another
  * machine has written meanwhile (client-program.ts). A client that gets errors is replaced.
@@ -13,7 +15,7 @@
 import { setTimeout } from 'node:timers/promises';
 import type { SeededRandom } from '../../../simulator/seeded-random.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
-import { BlockVersions } from './block-versions.ts';
+import { BlockVersions, type Write } from './block-versions.ts';
 import type { ClientKind, ClientProgram } from './client-program.ts';
 
 const BLOCK_BYTES = 4096;
@@ -28,11 +30,49 @@ const END_MS = 3_000;
 /** A request that fails so often in a row has no connection any more, or its client is refused. */
 const ERRORS_MAX = 5;
 const READ_SHARE = 0.5;
+/** About one flush in two seconds, so that a leg which loses its cache still loses writes. */
+const FLUSH_SHARE = 0.001;
 /** Blocks that are used at a time, so that other regions become clean. */
 const WINDOW = 128;
 const WINDOW_MS = 40_000;
 /** For so many requests a new client uses all blocks, without pauses, so that extents are kept. */
 const BURST_REQUESTS = 600;
+
+/** The flushes of one client, one at a time. */
+class Flushes {
+  /** What the next flush covers, each write with the daemon that served when it began. */
+  readonly #pending = new Map<Write, number | undefined>();
+  readonly #client: NbdClient;
+  readonly #program: ClientProgram;
+  #isRunning = false;
+
+  constructor(client: NbdClient, program: ClientProgram) {
+    this.#client = client;
+    this.#program = program;
+  }
+
+  add(write: Write): void {
+    this.#pending.set(write, this.#program.findDaemon());
+  }
+
+  /** Only a daemon that has kept running reports a loss, and only to one flush. */
+  async flush(): Promise<void> {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    const covered = [...this.#pending].filter(([write]) => write.acknowledgedAt < Infinity);
+    try {
+      await this.#client.flush();
+      const daemon = this.#program.findDaemon();
+      for (const [write, before] of covered) {
+        write.isFlushed = daemon !== undefined && daemon === before;
+        this.#pending.delete(write);
+      }
+    } catch {
+      this.#pending.clear();
+    }
+    this.#isRunning = false;
+  }
+}
 
 export class VerifiedLoad {
   readonly violations: string[] = [];
@@ -46,7 +86,7 @@ export class VerifiedLoad {
   readonly fates = new Map<string, number>();
   readonly #random: SeededRandom;
   readonly #written: Uint32Array;
-  readonly #acknowledged: Uint32Array;
+  readonly #findLoss: () => Promise<number>;
   readonly #versions = new BlockVersions();
   #isEnding = false;
   /** Empty: each machine writes all blocks. */
@@ -54,10 +94,11 @@ export class VerifiedLoad {
   #programs: readonly ClientProgram[] = [];
   #running: Promise<void>[] = [];
 
-  constructor(random: SeededRandom, sizeBytes: number) {
+  /** `findLoss`: the time of the latest loss in the log, as `Date.now()`; 0 if there is none. */
+  constructor(random: SeededRandom, sizeBytes: number, findLoss: () => Promise<number>) {
     this.#random = random;
     this.#written = new Uint32Array(sizeBytes / DISTANCE_BYTES);
-    this.#acknowledged = new Uint32Array(sizeBytes / DISTANCE_BYTES);
+    this.#findLoss = findLoss;
   }
 
   begin(
@@ -93,6 +134,12 @@ export class VerifiedLoad {
     client.close();
   }
 
+  /** All nodes have ended in order. `lostAt`: as from `findLoss`. */
+  noteDeactivation(lostAt: number): void {
+    this.#versions.noteLoss(lostAt - performance.timeOrigin);
+    this.#versions.noteDeactivation();
+  }
+
   /** `image` must show one moment, from the time `earliestMs` on. */
   checkImage(name: string, image: Buffer, earliestMs: number): void {
     const versions = Array.from(this.#written.keys(), (block) => {
@@ -109,6 +156,7 @@ export class VerifiedLoad {
   async #use(client: NbdClient, program: ClientProgram, kind: ClientKind): Promise<void> {
     const { machine } = program;
     const busy = new Set<number>();
+    const flushes = new Flushes(client, program);
     let daemon = program.findDaemon();
     const answered = (): boolean => {
       const before = daemon;
@@ -118,6 +166,11 @@ export class VerifiedLoad {
     };
     // Late writes are provoked with impatient clients, and must hit the blocks that are being read.
     const burst = kind === 'impatient' ? 0 : BURST_REQUESTS;
+    const request = async (block: number): Promise<void> => {
+      if (this.#random.chance(FLUSH_SHARE)) await flushes.flush();
+      if (this.#choosesRead(machine, block)) await this.#read(client, machine, block);
+      else await this.#write(client, machine, block, flushes);
+    };
     let count = 0;
     const requests = Array.from({ length: REQUESTS }, async () => {
       let errors = 0;
@@ -126,10 +179,7 @@ export class VerifiedLoad {
         const block = await this.#nextBlock(count <= burst);
         if (busy.has(block)) continue;
         busy.add(block);
-        const request = this.#choosesRead(machine, block) ? this.#read : this.#write;
-        const isAnswered = await request
-          .call(this, client, machine, block)
-          .then(answered, () => false);
+        const isAnswered = await request(block).then(answered, () => false);
         errors = isAnswered ? 0 : errors + 1;
         busy.delete(block);
       }
@@ -155,27 +205,32 @@ export class VerifiedLoad {
     return (first + this.#random.below(WINDOW)) % this.#written.length;
   }
 
-  async #write(client: NbdClient, machine: string, block: number): Promise<void> {
+  async #write(client: NbdClient, machine: string, block: number, flushes: Flushes): Promise<void> {
     const version = (this.#written[block] ?? 0) + 1;
     this.#written[block] = version;
     const word = version * this.#written.length + block;
     const words = new Uint32Array(BLOCK_BYTES / 4).fill(word);
     const write = this.#versions.begin(block, performance.now());
+    flushes.add(write);
     await client.write(block * DISTANCE_BYTES, new Uint8Array(words.buffer));
     write.acknowledgedAt = performance.now();
-    this.#acknowledged[block] = Math.max(this.#acknowledged[block] ?? 0, version);
     this.latest = { machine, at: performance.now() };
     this.writtenAt.set(machine, this.latest.at);
     this.writes += 1;
   }
 
   async #read(client: NbdClient, machine: string, block: number): Promise<void> {
-    const least = this.#acknowledged[block] ?? 0;
+    const beganAt = performance.now();
+    let least = this.#versions.oldestAt(block, beganAt);
     const data = await client.read(block * DISTANCE_BYTES, BLOCK_BYTES);
     this.reads += 1;
     const most = this.#written[block] ?? 0;
     for (const word of new Set(new Uint32Array(data.buffer))) {
       const version = this.#versionOf(word, block);
+      if (version !== null && version < least) {
+        this.#versions.noteLoss((await this.#findLoss()) - performance.timeOrigin);
+        least = Math.min(least, this.#versions.oldestAt(block, beganAt));
+      }
       if (version !== null && version >= least && version <= most) continue;
       const found = version === null ? 'other data' : `version ${version}`;
       const expected = `expected ${least} to ${most}`;
