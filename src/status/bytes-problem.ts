@@ -28,16 +28,34 @@ export function formatByteRanges(ranges: ByteRanges): string {
 export const actionToBringBack = (name: string, leg: number | string): Step =>
   step('to bring back the offline leg: ', command`mirrorctl leg clear ${name} ${leg}`);
 
-/** `first`: the steps that let legs answer which could not be asked. */
+/**
+ * `toAsk`: a step for each leg that may still have the bytes. Unlike `recovery skip`, `dd` asks nothing, and
+ * its zeroes reach those legs too. So it is advised only if there is none.
+ */
 export function actionForUnreadable(
-  { name, log }: NamedMirror,
+  mirror: NamedMirror,
   ranges: ByteRanges,
-  first: Advice = [],
+  toAsk: Advice,
 ): Advice {
-  const write = first.length === 0 ? OVERWRITE : [...first, ...prefixed('otherwise ', OVERWRITE)];
-  if (log.type === 'etcd') return [...write, ...actionToZero(ranges)];
-  return [...write, step('to go on without them: ', command`mirrorctl recovery skip ${name}`)];
+  if (mirror.log.type !== 'etcd') return [...actionToWrite(toAsk), actionToSkip(mirror.name)];
+  return [...actionToWrite(toAsk), ...(toAsk.length === 0 ? actionToZero(ranges) : [])];
 }
+
+/** For a caller that does not know all legs that may have the bytes. `toAsk`: the steps for those it knows. */
+export function briefActionForUnreadable({ name, log }: NamedMirror, toAsk: Advice = []): Advice {
+  if (log.type !== 'etcd') return [...actionToWrite(toAsk), actionToSkip(name)];
+  const look = step(
+    'to see whether another leg may have them: ',
+    command`mirrorctl status ${name}`,
+  );
+  return actionToWrite([...toAsk, look]);
+}
+
+const actionToWrite = (first: Advice): Advice =>
+  first.length === 0 ? OVERWRITE : [...first, ...prefixed('otherwise ', OVERWRITE)];
+
+const actionToSkip = (name: string): Step =>
+  step('to go on without them: ', command`mirrorctl recovery skip ${name}`);
 
 /** `offline`: the paths of the legs that could not be asked. */
 export function formatUnreadable(
@@ -95,7 +113,7 @@ export function refuseAcceptance(
   if (log.type === 'etcd')
     refuse(
       `${name} has a log in etcd, which cannot record lost bytes`,
-      actionForUnreadable({ name, log }, ranges),
+      briefActionForUnreadable({ name, log }),
     );
   if (ranges.length + lost.length <= LOST_RANGES_MAX) return;
   const message = `${name} would have more than ${formatCount(LOST_RANGES_MAX)} ranges of lost bytes`;

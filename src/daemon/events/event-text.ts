@@ -19,7 +19,7 @@ import { typedName } from '../../schema/leg-names.ts';
 import { pairsOfPolicies } from '../../schema/settings/setting-rules.ts';
 import type { LegConnection } from '../../schema/status/mirror-status.ts';
 import {
-  actionForUnreadable,
+  briefActionForUnreadable,
   formatUnreadable,
   lostAttention,
 } from '../../status/bytes-problem.ts';
@@ -174,7 +174,7 @@ function formatBytesEvent(
     const { status, action } = lostAttention(ranges);
     return notice('bytes-lost', 'bad', status, { ...fields, action: formatAdvice(action) });
   }
-  const action = formatAdvice(actionForUnreadable(definition, ranges));
+  const action = formatAdvice(briefActionForUnreadable(definition));
   return notice('bytes-unreadable', 'bad', formatUnreadable(ranges, []), { ...fields, action });
 }
 

@@ -18,8 +18,8 @@ import { isOutdatedSum } from '../../schema/trouble-record.ts';
 import { readCheckFile } from '../../state-dir/check-file.ts';
 import { readEvents } from '../../state-dir/event-file.ts';
 import {
-  actionForUnreadable,
   actionToBringBack,
+  briefActionForUnreadable,
   formatUnreadable,
   lostAttention,
 } from '../../status/bytes-problem.ts';
@@ -388,7 +388,7 @@ function withBadBytes(explanation: Explanation, status: MirrorStatus, region: nu
       : [
           {
             status: formatUnreadable(unreadable, []),
-            action: actionForUnreadable(status, unreadable, toAsk),
+            action: briefActionForUnreadable(status, toAsk),
           },
         ]),
     ...(lost.length === 0 ? [] : [lostAttention(lost)]),

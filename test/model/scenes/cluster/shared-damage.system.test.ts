@@ -184,6 +184,33 @@ test('a leg that is behind supplies a bad sector on request, unless it was never
   expect(fs.readFileSync(stale.file)[NEARBY]).toBe(NEW);
 });
 
+test('zeroes are not advised for unreadable bytes while another leg may have them', async () => {
+  const { legs, first, second } = await createMirror(2);
+  const writer = await first.serve();
+  await first.do('leg', 'fail', 'm', '1', '--yes');
+  await writer.write(NEARBY, blockOf(NEW));
+  await first.do('deactivate', 'm', '--yes');
+  await first.do('leg', 'clear', 'm', '1');
+  await second.serve([BAD_SECTOR]);
+  const printed = async (): Promise<string> => {
+    let all = '';
+    for (const line of ['status m', 'why m 2', 'events m --json', 'recovery skip m --yes']) {
+      const { stdout, stderr } = await second.run(...line.split(' '));
+      expect(stdout + stderr).toContain('write these bytes');
+      all += stdout + stderr;
+    }
+    return all;
+  };
+  await expectAdvice(second, 'mirrorctl recovery skip m --from 1');
+  expect(await printed()).not.toContain('/dev/zero');
+  await second.do('leg', 'fail', 'm', '1', '--yes');
+  await expectAdvice(second, 'mirrorctl leg clear m 1');
+  expect(await printed()).not.toContain('/dev/zero');
+  expect(valueOn(legs[1])).toBe(RIGHT);
+  await second.do('leg', 'remove', 'm', '1', '--yes');
+  await expectAdvice(second, 'dd if=/dev/zero');
+});
+
 test('a mismatch outlasts a failover, and a leg that then misses a write is held until it is cleared', async () => {
   const { legs, first, second } = await createMirror(2);
   const client = await first.serve();
