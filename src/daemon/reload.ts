@@ -130,6 +130,7 @@ export class Reload {
       previous: previous?.report ?? null,
       differing: view.differing,
       fixedSource: activeStore.fixedSource,
+      nonVoters: () => activeStore.nonVoters ?? [],
       run: (command) => worker().run(command),
       report,
     });

@@ -34,6 +34,7 @@ import {
   partOf,
   type Transaction,
 } from './transaction.ts';
+import { putVoter, voterKey } from './voters.ts';
 
 export interface TableChange {
   readonly table: StoredTable;
@@ -85,7 +86,7 @@ export function changeTable(before: LogSummary, change: TableChange): Transactio
     deletes: [
       ...removed.flatMap((leg) => [all(`lacks/${leg}/`), all(`debt/${leg}/`)]),
       ...removed.flatMap((leg) => [restartedKey(leg), unflushedKey(leg), unfilledKey(leg)]),
-      ...[...removed, ...added].flatMap((leg) => [labelKey(leg), damageKey(leg)]),
+      ...[...removed, ...added].flatMap((leg) => [labelKey(leg), damageKey(leg), voterKey(leg)]),
       ...(table.legs.length - added.length > 1 ? [] : [MISMATCHES, VERSIONS]),
       ...online.map((leg) => key(offlineDebt(leg).key)),
     ],
@@ -174,6 +175,8 @@ export interface NewMirror extends StoredTable {
   readonly source: LegIndex;
   /** All legs have the same content. */
   readonly isInSync: boolean;
+  /** The legs had another log. They have missed no write, and it is unknown which was copied from which. */
+  readonly isConverted?: boolean;
 }
 
 /**
@@ -181,21 +184,26 @@ export interface NewMirror extends StoredTable {
  * Returns transactions to be committed in this order. The first one fails if the mirror exists, and
  * deletes what an interrupted attempt has left. The mirror exists once the last one is committed.
  */
-export function createMirror({ source, isInSync, ...table }: NewMirror): Transaction[] {
+export function createMirror({
+  source,
+  isInSync,
+  isConverted,
+  ...table
+}: NewMirror): Transaction[] {
   const { legs, regionCount } = table;
   const isNew = [isMissing(key('table'))];
-  const others = legs.reduce((mask, _, leg) => (leg === source ? mask : mask | (2 ** leg)), 0);
+  const blank = isInSync || isConverted ? [] : legs.toSpliced(source, 1);
   const puts: Put[] = [];
   for (let first = 0; !isInSync && first < regionCount; first += CHUNK_REGIONS) {
     const number = first / CHUNK_REGIONS;
     const chunk = Chunk.parse(number, null, table);
-    chunk.addMissingFrom(first, others);
+    if (isConverted) chunk.tearAll();
+    for (const id of blank) chunk.addMissingFrom(first, 2 ** legs.indexOf(id));
     puts.push({ key: `chunk/${number}`, value: chunk.format(legs) });
-    for (const [leg, id] of legs.entries()) {
-      if (leg !== source) puts.push({ key: `lacks/${id}/${number}`, value: '' });
-    }
+    puts.push(...blank.map((id) => ({ key: `lacks/${id}/${number}`, value: '' })));
   }
-  if (!isInSync) puts.push(...legs.toSpliced(source, 1).map(putUnfilled));
+  puts.push(...blank.map(putUnfilled));
+  if (!isConverted) puts.push(...legs.map(putVoter));
   puts.push(putPrimary({ leg: legs[source] ?? '' }));
   const parts = Array.from({ length: Math.ceil(puts.length / OPERATIONS_MAX) }, (_, part) =>
     puts.slice(part * OPERATIONS_MAX, (part + 1) * OPERATIONS_MAX),

@@ -22,6 +22,7 @@ import {
   ownerOfSession,
   partOf,
 } from './transaction.ts';
+import { VOTERS } from './voters.ts';
 
 export const STANDBY_KEYS = all('nodes/standby/');
 
@@ -40,6 +41,7 @@ export const SUMMARY_KEYS: readonly KeyRange[] = [
   REBOOTS,
   RESERVED,
   all('unfilled/'),
+  VOTERS,
 ];
 
 export interface NodeSummary {

@@ -52,6 +52,8 @@ export interface CheckHost {
   readonly onlyLooks?: boolean;
   /** The report of the previous table. Its file is older while the state directory is slow or frozen. */
   readonly previous?: CheckReport | null;
+  /** See `ActiveStore`. */
+  nonVoters?(): readonly number[];
   run(command: EngineCommand): Promise<EngineSnapshot>;
   report(notice: Notice): void;
   /** Takes the report instead of its file. */
@@ -297,9 +299,12 @@ export class ActiveCheck {
     this.#eventCounts = { mismatch: tally.different, unreadable: tally.unreadable };
     const { legs } = this.#host.definition;
     const { imported, copies = [] } = this.report ?? {};
+    const mayBeCopies = [...copies, ...(this.#host.nonVoters?.() ?? [])];
     const check = {
       nonVoters: legs.flatMap(({ path }, leg) =>
-        copies.includes(leg) || imported?.voters.includes(path) === false ? [leg as LegIndex] : [],
+        mayBeCopies.includes(leg) || imported?.voters.includes(path) === false
+          ? [leg as LegIndex]
+          : [],
       ),
       next: next as RegionIndex,
       end,

@@ -17,6 +17,7 @@ import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { ActiveStore, StoreHost } from '../../daemon/active-store.ts';
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import { createNextTable, createTable, loadOf } from '../../daemon/active-table.ts';
+import { isCompleteCheck } from '../../daemon/check/scheduled-checks.ts';
 import type { ChangePlan, ChangeRequest } from '../../daemon/control/protocol/change-plan.ts';
 import type { RegionFacts } from '../../daemon/control/protocol/region-facts.ts';
 import { type Notice, notice } from '../../daemon/events/event-text.ts';
@@ -125,6 +126,11 @@ export class ActiveEtcdStore implements ActiveStore {
     return this.#session.others.marked;
   }
 
+  get nonVoters(): readonly number[] {
+    const { table, others } = this.#session;
+    return table.stored.legs.flatMap((id, leg) => (others.voters.includes(id) ? [] : [leg]));
+  }
+
   takeSums(): null {
     return null;
   }
@@ -160,7 +166,8 @@ export class ActiveEtcdStore implements ActiveStore {
 
   /** The log has all facts. */
   async begin(): Promise<void> {
-    await this.#firstSettings;
+    // A check that is continued must know the voters.
+    await Promise.all([this.#firstSettings, this.#session.others.read()]);
     for (const what of this.#takeovers.splice(0)) this.#host.report(what);
   }
 
@@ -178,7 +185,9 @@ export class ActiveEtcdStore implements ActiveStore {
 
   recorded(event: EngineEvent): void {
     if (event.event.startsWith('backup-')) this.shareBackups();
-    this.#session.others.publish(event);
+    const { others, table } = this.#session;
+    if (isCompleteCheck(event)) others.grantVotes(table.stored);
+    others.publish(event);
   }
 
   async judgeLeg(leg: number, facts: LegFacts): Promise<LegJudgement | null> {

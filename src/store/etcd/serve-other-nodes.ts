@@ -5,6 +5,7 @@
  * The mirror never waits for any of this.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { deflateSync, inflateSync } from 'node:zlib';
 import {
   type LogSummary,
@@ -12,8 +13,10 @@ import {
   type NodeSummary,
   unfilledKey,
 } from '../../cluster/rules/log-summary.ts';
+import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import { all, type Change, find, isComplete, type Put } from '../../cluster/rules/transaction.ts';
-import { MirrorError } from '../../core/errors.ts';
+import { grantVote, isVoter } from '../../cluster/rules/voters.ts';
+import { expected, MirrorError } from '../../core/errors.ts';
 import { describeFault, JsonFault, readJson } from '../../core/json-reader.ts';
 import type { StoreHost } from '../../daemon/active-store.ts';
 import { isCompleteCheck } from '../../daemon/check/scheduled-checks.ts';
@@ -58,6 +61,8 @@ export class OtherNodes {
   completeLegs: readonly string[] = [];
   /** The legs that had never been complete when etcd has last answered. */
   unfilledLegs: readonly string[] = [];
+  /** The legs that could vote in a check then. */
+  voters: readonly string[] = [];
   readonly #stored: StoredMirror;
   /** Of the latest requests, because etcd may process a transaction twice. */
   #answeredIds: readonly string[] = [];
@@ -109,6 +114,18 @@ export class OtherNodes {
     }
   }
 
+  /** A check has compared all legs of `table`. Without etcd, the next check does the same. */
+  grantVotes(table: StoredTable): void {
+    const grant = async (): Promise<void> => {
+      const { log } = await this.#stored.read();
+      if (!isDeepStrictEqual(log.table, table)) return;
+      for (const leg of table.legs.filter((one) => !isVoter(log.snapshot, one)))
+        await this.#stored.commit(grantVote(log.snapshot, leg));
+      await this.read();
+    };
+    this.#published = this.#published.then(grant).catch(expected);
+  }
+
   publish(event: EngineEvent): void {
     const { node } = this;
     // Its text has the command, which may contain a password.
@@ -128,10 +145,11 @@ export class OtherNodes {
     const found = read?.log.nodes() ?? [];
     this.log = read?.log ?? null;
     this.completeLegs = read?.log.table.legs.filter((leg) => read.log.isComplete(leg)) ?? [];
-    if (read)
-      this.unfilledLegs = read.log.table.legs.filter((leg) =>
-        find(read.log.snapshot, unfilledKey(leg).key),
-      );
+    if (read) {
+      const { table, snapshot } = read.log;
+      this.unfilledLegs = table.legs.filter((leg) => find(snapshot, unfilledKey(leg).key));
+      this.voters = table.legs.filter((leg) => isVoter(snapshot, leg));
+    }
     this.marked = marksOf(found.filter(({ node }) => node !== this.node));
     return found;
   }

@@ -220,7 +220,7 @@ export class StoredMirror {
     await this.claimLegs(table, table.legs);
   }
 
-  /** Does nothing if a mirror of this name exists. `generation`: see `StoredTable`. */
+  /** Does nothing if a mirror of this name exists. `generation`: only for a conversion. */
   async createLog(
     definition: MirrorDefinition,
     isInSync: boolean,
@@ -237,7 +237,8 @@ export class StoredMirror {
       regionCount,
       ...(generation && { generation }),
     };
-    for (const one of createMirror({ ...table, source, isInSync })) await this.commit(one);
+    const mirror = { ...table, source, isInSync, isConverted: generation !== undefined };
+    for (const one of createMirror(mirror)) await this.commit(one);
     return table;
   }
 

@@ -29,4 +29,5 @@ export const KNOWN_HISTORIES = {
     'machines etcd --region-size 16k; first-step; die a; load 3; die b; deactivate m',
   'a leg whose server shut down during the activation keeps its data': `${REMOTE}; unreadable a 28k+512; die b cold; read 0+48k; stop b; power-cut host1; mend`,
   'a mirror survives a failover between its conversions': `${REMOTE}; write 0+4k; convert; power-cut host1; settle; write 4k+4k; boot host1; convert; read 0+48k`,
+  'a leg can take over after a conversion from a core log': `${REMOTE} --log core; convert; die a; load 1`,
 } as const;

@@ -211,6 +211,44 @@ test('zeroes are not advised for unreadable bytes while another leg may have the
   await expectAdvice(second, 'dd if=/dev/zero');
 });
 
+for (const how of ['added', 'exchanged in place'] as const) {
+  test(`a leg that was ${how} has no vote on a machine that has not seen the copy`, async () => {
+    const { legs, first, second } = await createMirror(how === 'added' ? 2 : 3);
+    await first.activate();
+    overwrite(legs[0].file, AT, blockOf(WRONG));
+    if (how === 'added') {
+      legs.push(await serveLeg());
+      await first.do('leg', 'add', 'm', legs[2].uri, '--yes');
+    } else {
+      await first.do('deactivate', 'm');
+      await legs[2].kill('SIGTERM');
+      fs.unlinkSync(legs[2].file);
+      makeFile(legs[2].file, 256 * KIB, 'zero');
+      await legs[2].start();
+      await first.do('leg', 'clear', 'm', '2', '--yes');
+      await first.activate();
+    }
+    await poll(() => valueOn(legs[2])).toBe(WRONG);
+    await first.inSync();
+    await first.do('deactivate', 'm');
+    await second.activate();
+    await second.run('check', 'm', '--repair', '--yes');
+    expect((await second.status()).check?.state).toBe('finished');
+    expect(legs.map(valueOn)).toEqual([WRONG, RIGHT, WRONG]);
+  });
+}
+
+test('a complete check gives a new leg its vote on all machines', async () => {
+  const [{ legs, first, second }, added] = await Promise.all([createMirror(2), serveLeg()]);
+  await first.activate();
+  await first.do('leg', 'add', 'm', added.uri, '--yes');
+  await first.inSync();
+  await first.do('check', 'm');
+  await first.do('deactivate', 'm');
+  await second.activate();
+  await outvotePrimary(second, legs);
+});
+
 test('a mismatch outlasts a failover, and a leg that then misses a write is held until it is cleared', async () => {
   const { legs, first, second } = await createMirror(2);
   const client = await first.serve();
