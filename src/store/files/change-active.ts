@@ -205,6 +205,11 @@ export class ActiveChanges {
     await this.automatic;
   }
 
+  /** Like `runAutomatic`, but overtakes a change that still waits for the legs. `edit` loads no table. */
+  runFirst(edit: () => Promise<void>): Promise<void> {
+    return this.#isRunning ? this.#reloader.overtake(edit) : this.runAutomatic(edit);
+  }
+
   /** Runs `change`, or throws MIRROR_BUSY if another one is running. */
   async #exclusively<Value>(change: () => Promise<Value>): Promise<Value> {
     this.refuseIfRunning();

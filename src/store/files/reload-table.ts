@@ -42,6 +42,8 @@ export class TableReloader {
   readonly #host: StoreHost;
   /** The removed legs, by `markOf`. */
   readonly #formerLegs = new Set<string>();
+  /** Null unless the engine is being drained. `edits`: see `overtake`. */
+  #draining: { readonly edits: Promise<unknown>[] } | null = null;
 
   constructor(files: StateAndLabels, host: StoreHost) {
     this.#files = files;
@@ -68,7 +70,11 @@ export class TableReloader {
     const before = this.#files.table;
     const moved = { ...before, definition: withMovedLeg(before.definition, change) };
     if (change.change === 'resize') await refuseHangingDevices(before);
-    const suspended = await this.#drain();
+    const { suspended, isOvertaken } = await this.#drain();
+    if (isOvertaken) {
+      await this.#resumeUnchanged(this.#files.table, suspended);
+      throw overtakenError(before.definition);
+    }
     let next: ActiveTable;
     try {
       planned.refuseFurtherLoss((await host.snapshot()).legs.map(({ damage }) => damage));
@@ -94,12 +100,30 @@ export class TableReloader {
 
   /** Loads the same table again. */
   async reload(): Promise<void> {
-    await this.#resumeUnchanged(this.#files.table, await this.#drain());
+    const { suspended } = await this.#drain();
+    await this.#resumeUnchanged(this.#files.table, suspended);
   }
 
-  async #drain(): Promise<LegSyncState> {
-    const suspended = await this.#host.drain();
-    if (suspended !== null) return suspended;
+  /**
+   * Edits the definition while a change waits for the flush of the legs, which lasts as long as the last
+   * complete disk is away. That change is then refused, because its plan is outdated. Does nothing at any
+   * other time.
+   */
+  async overtake(edit: () => Promise<void>): Promise<void> {
+    if (this.#draining === null) return;
+    const edited = edit().catch(expected);
+    this.#draining.edits.push(edited);
+    await edited;
+  }
+
+  async #drain(): Promise<{ readonly suspended: LegSyncState; readonly isOvertaken: boolean }> {
+    const edits: Promise<unknown>[] = [];
+    this.#draining = { edits };
+    const suspended = await this.#host.drain().finally(() => {
+      this.#draining = null;
+    });
+    await Promise.all(edits);
+    if (suspended !== null) return { suspended, isOvertaken: edits.length > 0 };
     const { name } = this.#files.table.definition;
     const message = `${name} cannot be changed now: requests in flight take too long`;
     const hint = `try again when the legs respond; to see which one does not: mirrorctl status ${name}`;
@@ -281,6 +305,11 @@ export class TableReloader {
   #identityOf(table: ActiveTable, leg: number): string | null {
     return this.#files.isAbsent(leg, table) ? null : this.#files.heldLeg(leg, table).identity();
   }
+}
+
+function overtakenError({ name }: MirrorDefinition): MirrorError {
+  const message = `${name} was not changed: a disk has returned under another name meanwhile`;
+  return new MirrorError('MIRROR_BUSY', message, { mirror: name }, 'try again');
 }
 
 /** A resize reads labels and extends the log while clients wait, with calls that block. */

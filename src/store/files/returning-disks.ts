@@ -24,6 +24,7 @@ import { renamedNotice } from '../../daemon/events/event-text.ts';
 import { type FoundLeg, isLegOf, judgeLeg } from '../../engine/identity/judge-leg.ts';
 import { type DiskAtPath, matchDisks, type SoughtLeg } from '../../engine/identity/match-disks.ts';
 import { claimOfServed, isServing } from '../../engine/identity/may-serve.ts';
+import { UNCOMPARED } from '../../engine/trust/sync-map.ts';
 import { identityOf } from '../../io/identity/device-identity.ts';
 import { isGone } from '../../io/identity/disk.ts';
 import { DEVICE_ERRORS } from '../../io/open/dead-device.ts';
@@ -82,6 +83,8 @@ export class ReturningDisks {
   /** The keys of this map and the next are the uuids of legs, because indices and paths change. */
   readonly #absences = new Map<string, Absence>();
   readonly #pauses = new Map<string, ReturnPauses>();
+  /** The legs whose servers were admitted in doubt, and which are not online yet. */
+  readonly #admitted = new Set<string>();
   /** Stands for the table that the engine had when a device or a name last changed. */
   #outdatedView: EngineView | null = null;
 
@@ -217,7 +220,7 @@ export class ReturningDisks {
       await this.#putBack(uuid, disk, judged);
       return;
     }
-    await this.#rename(uuid, disk.path);
+    await this.#rename(uuid, disk.path, isNeeded);
     const isWelcome = isServing(service) || service === 'is-repaired';
     const isDue = candidate.isDue || isNeeded;
     if (!candidate.isAwaited && isWelcome && isDue) await this.#takeBack(uuid, disk.path);
@@ -249,6 +252,7 @@ export class ReturningDisks {
     const leg = this.#find(uuid);
     if (leg === null || table.view !== this.#files.table.view) return;
     const { unadmitted, isOffline } = snapshot.legs[leg.index] ?? {};
+    if (!isOffline && this.#admitted.delete(uuid)) await this.#repeatComparison();
     if (!unadmitted) return;
     if (hasSource(table, snapshot, leg.index)) {
       if (isOffline) await this.#takeBack(uuid, leg.place.path);
@@ -260,6 +264,15 @@ export class ReturningDisks {
     await this.#recordDoubt(leg.index);
     await this.#changeRecord(uuid, { absence, isWitness: undefined });
     await this.#host.admitServer(leg.device.fd, unadmitted);
+    if (isOffline) this.#admitted.add(uuid);
+  }
+
+  /** The comparison has begun before the leg was online, and has passed over regions meanwhile. */
+  async #repeatComparison(): Promise<void> {
+    const { view } = this.#files.table;
+    if (!view.differing.includes(UNCOMPARED)) return;
+    await this.#host.awaitComparison((region) => view.differing[region] === UNCOMPARED);
+    this.#outdatedView = this.#files.table.view;
   }
 
   async #recordDoubt(leg: number): Promise<void> {
@@ -339,15 +352,17 @@ export class ReturningDisks {
     });
   }
 
-  async #rename(uuid: string, path: string): Promise<void> {
+  /** `isNeeded`: a change may be waiting for a complete leg, and the owner may have to name this disk. */
+  async #rename(uuid: string, path: string, isNeeded = false): Promise<void> {
     if (this.#find(uuid)?.place.path === path) return;
-    await this.#changes.runAutomatic(async () => {
+    const rename = async (): Promise<void> => {
       const leg = this.#find(uuid);
       if (leg === null) return;
       await this.#files.exchangePaths(leg.place.path, path);
       this.#host.report(renamedNotice(leg.place.path, path));
       this.#outdatedView = this.#files.table.view;
-    });
+    };
+    await (isNeeded ? this.#changes.runFirst(rename) : this.#changes.runAutomatic(rename));
   }
 
   #pausesOf(uuid: string): ReturnPauses {
