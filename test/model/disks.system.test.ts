@@ -55,7 +55,19 @@ test.each(
       'read 82432+512; flush; mend 0',
     'unflushed writes are also repeated on the disk that was given up, in the enclosure of the other':
       'bare-usb 2; sleep 3; write 82432+512; unplug b; unplug a slowly; sleep 8; swap a b; plug b; ' +
-      'sleep 1; read 82432+512; flush',
+      'sleep 1; read 82432+512; flush; mend 0',
+    'disks with labels keep their legs in exchanged enclosures, and the status follows':
+      'usb 2; unplug a; unplug b; sleep 3; swap a b; plug a; plug b; sleep 16; mend 0',
+    'checksums refuse the foreign write on the only disk, until the other one returns':
+      'sata 2 --checksums; unplug a; unplug b; sleep 720; visit b 124k+4k; plug b; sleep 4; ' +
+      'read 0+128k; read 0+124k; mend 0',
+    'a served disk that was given up, and returns in doubt, is compared when it is online again':
+      'served 2; sleep 3; unplug b; sleep 2; write 80k+8k; plug b; unplug a; sleep 720; mend 0',
+    'the status names a disk that needs its owner, although a change of the table waits for it':
+      'bare-usb 2; write 20k+4k; unplug a; sleep 0.5; sleep 3; plug a; unplug b slowly; sleep 2; mend 1',
+    'the return of a disk is planned again if another one was renamed while it waited':
+      'sata 2; sleep 3; unplug a; sleep 3; plug a; sleep 0.6; unplug b slowly; sleep 3; ' +
+      'visit b 0+4k; plug b; sleep 8; mend 0',
     'leg clear of an inactive mirror keeps what tells its USB disk from the complete one':
       'bare-usb 3; unplug b; unplug c; sleep 3; visit c 60k+4k; write 4608+512; restart a; mend 1',
     'a server takes back a visited disk without a serial number, so that the status can name it':

@@ -188,7 +188,7 @@ export class Bay {
   }
 
   swap(labels: readonly string[]): void {
-    const { bus, serial } = this.layout;
+    const { bus, serial, isBare } = this.layout;
     const members = labels.flatMap((label) =>
       this.works(label) ? [] : (this.member(label) ?? []),
     );
@@ -200,6 +200,13 @@ export class Bay {
       disk.facts = { ...disk.facts, serial: serials.pop() ?? null };
       member.isMoved = true;
     }
+    // Without a label, a disk takes the place of the leg whose enclosure it has. It must have its data, too.
+    const [one, other] = members as [Member, Member];
+    const exchanged = new Map([
+      [one, other],
+      [other, one],
+    ]);
+    if (isBare) this.members = this.members.map((member) => exchanged.get(member) ?? member);
   }
 
   /** The power fails, and the machine starts again with these disks. */

@@ -1,5 +1,7 @@
 /** What must hold after each step of a history of disks; simulator/PROMISES.md lists it. */
+import { type ByteRange, endOf } from '../../../src/core/byte-ranges.ts';
 import { isOnline, type MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
+import { SECTOR } from '../machine/files.ts';
 import { Violation } from '../steps.ts';
 import type { Bay, Member } from './bay.ts';
 import { FOREIGN, type Ledger } from './ledger.ts';
@@ -26,6 +28,18 @@ export function findServing({ status, bay }: Moment): Member[] {
     const isComplete = leg !== undefined && isOnline(leg) && leg.data === 'complete';
     return status.active && isComplete && leg.connection?.connected !== false && bay.isHeld(label);
   });
+}
+
+/** Checksums refuse what another computer has written, and the disks with the right bytes are away. */
+export function lacksRightCopy(moment: Moment, range: ByteRange): boolean {
+  const { status, bay } = moment;
+  const serving = findServing(moment);
+  if (status.checksums === null || serving.length === 0) return false;
+  if (serving.length === bay.members.length) return false;
+  for (let at = range.offset; at < endOf(range); at += SECTOR) {
+    if (serving.every(({ label }) => bay.contentOf(label).readInt32LE(at) === FOREIGN)) return true;
+  }
+  return false;
 }
 
 export function checkMoment(moment: Moment): void {

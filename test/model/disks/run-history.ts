@@ -17,6 +17,7 @@ import {
   findServing,
   isUntouched,
   isUsable,
+  lacksRightCopy,
   PAUSE_MS_MAX,
   RETURN_MS,
 } from './checks.ts';
@@ -201,7 +202,9 @@ export class Run {
     for (const [index, member] of this.#bay.members.entries()) {
       const leg = legs[index];
       const isInUse = leg !== undefined && isOnline(leg) && this.#bay.works(member.label);
-      if (isInUse) Object.assign(member, IN_USE, { isMoved: false });
+      if (isInUse) Object.assign(member, IN_USE);
+      // A leg is also online while requests wait for it, before the mirror has seen its new enclosure.
+      if (isInUse && this.#bay.isHeld(member.label)) member.isMoved = false;
     }
   }
 
@@ -249,7 +252,10 @@ export class Run {
       const isRefused = this.#outageAtMs !== null && !this.#bay.members.every(isUntouched);
       this.#ledger.hasTimedOut ||= isRefused;
       const mayFail =
-        this.#noteTimeout() || isRefused || (name === 'flush' && this.#ledger.hasTimedOut);
+        this.#noteTimeout() ||
+        isRefused ||
+        (name === 'flush' && this.#ledger.hasTimedOut) ||
+        (name === 'read' && lacksRightCopy(this.#moment, request.range ?? ALL));
       if (result instanceof Error) this.#note(`a ${name} fails`);
       if (result instanceof Error && !mayFail)
         errors.push(new Violation('no service', `a ${name} fails: ${result.message}`));
