@@ -57,8 +57,8 @@ import type { ExportRefusal } from '../../nbd/protocol/handshake.ts';
 import { REQUEST_DEFAULTS } from '../../nbd/server/nbd-export.ts';
 import { type ListenAddress, NbdListener } from '../../nbd/server/nbd-listener.ts';
 import { encodeLabel, type LegLabel } from '../../schema/leg-label.ts';
-import { shareIdentity } from '../../schema/medium.ts';
-import { flushedHead, withFlag, withHead } from '../../schema/stamp-notes.ts';
+import { mediumKind, shareIdentity } from '../../schema/medium.ts';
+import { flushedHead, hasFlag, withFlag, withHead } from '../../schema/stamp-notes.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readServedLeg, type ServedLeg, writeServedLeg } from '../../state-dir/served-leg-file.ts';
 import { type DataPath, openDataPath } from '../data-path.ts';
@@ -532,13 +532,28 @@ function nextState(
     ...served,
   } as const;
   const other = { ...now, id: randomUUID(), life: randomUUID() };
-  if (before === null || continuity === 'unknown') return { ...other, owner: null };
+  if (before === null) return { ...other, owner: null };
+  if (continuity === 'unknown') return { ...other, ...inheritAbsence(before, other), owner: null };
   const { seen } = before;
   if (continuity === 'changed') return { ...other, ...(seen && { seen }), owner: OTHER_PROGRAM };
   const hasLostCache = before.bootId !== bootId || findCacheLoss(before, found) !== null;
   const isCached = continuity !== 'labelled' && !hasLostCache;
   const absence = continuity === 'unwatched' ? randomUUID() : before.absence;
   return { ...before, ...now, absence, life: isCached ? before.life : randomUUID() };
+}
+
+/**
+ * A disk without a serial number is not proved to be the recorded one, but the doubt must last until its
+ * mirror has dealt with it. If disks have exchanged their names, it is in the record of another server.
+ */
+function inheritAbsence(
+  before: ServedLeg,
+  now: Pick<ServedLeg, 'identity' | 'labelledLeg'>,
+): Pick<ServedLeg, 'absence'> {
+  if (mediumKind(now.identity) !== 'nameless' || now.labelledLeg === undefined) return {};
+  const isOtherLeg = before.labelledLeg !== undefined && before.labelledLeg !== now.labelledLeg;
+  const isUnwatched = isOtherLeg || hasFlag(before.stamp, 'unwatched');
+  return { absence: isUnwatched ? randomUUID() : before.absence };
 }
 
 /** A disk whose label cannot be read proves nothing. */

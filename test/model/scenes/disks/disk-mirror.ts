@@ -31,6 +31,7 @@ export const SETUPS = {
   'USB with one serial number': { facts: { bus: 'usb', serial: '0123456789ABCDEF' } },
   'USB without a serial number': { facts: { bus: 'usb', serial: null } },
   'leg serve': { legs: 'served' },
+  'leg serve without serial numbers': { facts: { serial: null }, legs: 'served' },
   etcd: { legs: 'etcd' },
   'SATA without labels': { isBare: true },
   'USB without labels': { facts: { bus: 'usb' }, isBare: true },
@@ -58,6 +59,8 @@ export const block = (value: number): Buffer => Buffer.alloc(BLOCK, value);
 
 export class DiskMirror extends ModelMirror {
   readonly disks: readonly ModelDisk[];
+  /** Empty if the mirror opens its disks itself. */
+  readonly servers: ModelLeg[] = [];
   readonly #setup: Setup;
 
   /** It is active and in sync, and its disks have zeroes, except in two blocks of one without a label. */
@@ -67,15 +70,18 @@ export class DiskMirror extends ModelMirror {
     const disks = [new ModelDisk(facts), new ModelDisk(facts)];
     const log = setup.legs === 'etcd' ? ['--log', ETCD] : [];
     const legs: string[] = [];
+    const servers: ModelLeg[] = [];
     for (const disk of disks) {
       // A server would set the end of an empty disk aside for a label.
       if (setup.isBare)
         for (const at of [8 * KIB, SIZE_BYTES - BLOCK]) disk.medium.bytes.fill(1, at, at + BLOCK);
       const path = pathOf(disk, setup);
       const isServed = setup.legs === 'served' || setup.legs === 'etcd';
-      legs.push(isServed ? (await new ModelLeg(path, log, scratchDirectory()).start()).uri : path);
+      if (isServed) servers.push(await new ModelLeg(path, log, scratchDirectory()).start());
+      legs.push(servers.at(-1)?.uri ?? path);
     }
     const mirror = new DiskMirror(legs, disks, setup);
+    mirror.servers.push(...servers);
     const sizes = ['--size', `${SIZE_BYTES}`, '--region-size', `${REGION_BYTES}`];
     await mirror.do('create', 'm', ...legs, ...sizes, '--nosync', '--yes', ...log);
     const client = await mirror.serve();

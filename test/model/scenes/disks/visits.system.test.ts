@@ -106,6 +106,47 @@ test.each([
   },
 );
 
+test.each([
+  { restart: 'before its return', order: [0, 1] },
+  { restart: 'after its return', order: [0, 1] },
+  { restart: 'before its return', order: [1, 0] },
+])(
+  'a visit of a served disk without a serial number is found after a restart $restart, with the disks $order',
+  async ({ restart, order }) => {
+    const { mirror, client } = await DiskMirror.on('leg serve without serial numbers');
+    const [visited] = mirror.disks;
+    const restartServers = async () => {
+      for (const server of mirror.servers) await server.kill('SIGTERM');
+      await reboot(...order.map((leg) => mirror.disks[leg]));
+      for (const server of mirror.servers) await server.start();
+    };
+    await LEAVE['a deactivation'](mirror, client);
+    await visited.unplug();
+    await passLong(11 * 60_000);
+    visited.visit(FAR, block(FOREIGN));
+    if (restart === 'after its return') {
+      visited.plug();
+      await pass(RETURN_MS);
+    }
+    await restartServers();
+    await restartServers();
+    await mirror.activate();
+    await pass(RETURN_MS);
+    if (order[0] !== 0) {
+      // Neither server knows its disk, so both legs are in doubt, and the owner chooses.
+      expect((await mirror.status()).problems).toContain('legs-differ');
+      await mirror.run('check', 'm', '--repair', '--from', '0', '--yes');
+    }
+    await mirror.untilWhole();
+    expect(mirror.contentOf(0)[FAR]).toBe(0);
+    await mirror.do('deactivate', 'm');
+    await restartServers();
+    const { stderr } = await mirror.run('activate', 'm', '--detach');
+    expect(stderr).toContain('nothing to copy');
+    expect(stderr).not.toContain('compared');
+  },
+);
+
 test.each(['SATA', 'USB without a serial number'] as const)(
   '%s: errors before a disk leaves neither hide a mount nor keep the disk out',
   async (way) => {
