@@ -51,6 +51,8 @@ export interface FoundLeg {
   readonly wasChanged?: boolean | undefined;
   /** Of a remote leg: names the last absence of its disk in which others may have written to it. */
   readonly absence?: string | undefined;
+  /** Of a local leg without a label: the legs as which it was served since a mirror last used it here. */
+  readonly servedAs?: readonly string[] | undefined;
 }
 
 /** By what the server of a remote leg has noticed. */
@@ -98,6 +100,7 @@ export const IS_COPY: LegJudgement = {
 const MAY_BE_EXCHANGED = 'has no label, and its enclosure may hold another disk than before';
 const IS_STRANGER = 'is another file or device than before, or was changed';
 export const WAS_CHANGED = 'was changed after the mirror last used it';
+const WAS_SERVED = 'was served to another mirror after this one last used it';
 export const HAS_LOST_DATA = 'has lost a part of its data';
 
 /** `known`: null if the store has no record that could be of this leg. */
@@ -124,8 +127,15 @@ function judgeOwnLeg(known: KnownLeg, found: FoundLeg): LegJudgement {
   if (found.isShort || known.missesSince === NEVER_IN_SYNC) {
     return { kind: 'blank', reason: HAS_LOST_DATA };
   }
+  if (wasServedToOthers(known, found)) return { kind: 'diverged', reason: WAS_SERVED };
   const proved = known.missesSince === null ? 'current' : 'behind';
   return findLackOfProof(known, found) ?? { kind: proved, reason: '' };
+}
+
+/** As after the way back from a failover. A mirror may also have used its own leg through a server. */
+function wasServedToOthers(known: KnownLeg, { servedAs = [], stamp }: FoundLeg): boolean {
+  if (known.identity === null || compareStamps(known.stamp, stamp) === 'same') return false;
+  return servedAs.some((leg) => leg !== known.uuid);
 }
 
 /** True if the leg needs no more than the writes that it has missed. */

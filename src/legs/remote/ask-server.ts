@@ -49,7 +49,9 @@ import { parseNbdUri } from '../../schema/nbd-uri.ts';
 import { connection } from '../../schema/recorded-state.ts';
 import { type DataLayout, dataLayout, readLayouts } from '../sources/data-layout.ts';
 
-const sharedLeg = object<Omit<FoundLeg, 'head'> & { readonly fullIdentity?: string | undefined }>({
+const sharedLeg = object<
+  Omit<FoundLeg, 'head' | 'servedAs'> & { readonly fullIdentity?: string | undefined }
+>({
   label: nullable(legLabel),
   labelFault: optional(object({ text, isLater: flag })),
   identity: nullable(text),

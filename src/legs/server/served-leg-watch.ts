@@ -121,3 +121,5 @@ export class ServedLegWatch {
 export function keyOf(label: LegLabel | null): string {
   return label === null ? '' : `${label.leg} ${label.activation}`;
 }
+
+export const legOfKey = (key: string): string => key.split(' ')[0] ?? '';

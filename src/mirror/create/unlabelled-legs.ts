@@ -6,7 +6,7 @@ import { byteCount, SECTOR_BYTES } from '../../core/units.ts';
 import { isWrittenByOthers } from '../../engine/identity/judge-leg.ts';
 import { examineLegs, foundIn } from '../../legs/examine-legs.ts';
 import { overlaps, usedRanges } from '../../legs/identity/legs-in-use.ts';
-import { findServedRecords } from '../../legs/server/served-records.ts';
+import { findServedRecords, withServedUse } from '../../legs/server/served-records.ts';
 import { formatPlace, type LegDefinition, type MirrorDefinition } from '../../schema/definition.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
@@ -30,8 +30,9 @@ export async function adviseWithoutLabel(
   }
   if (!places.every((place) => isLegOf(stored, place))) return null;
   // Without labels, only a server can say which of several legs another machine has used.
-  const written =
-    stored.legs.length === 1 ? legs : legs.filter(({ found }) => isWrittenByOthers(found));
+  const wasUsed = ({ place, found }: (typeof legs)[number]): boolean =>
+    isWrittenByOthers(found) || withServedUse(paths, place.path, found).servedAs !== undefined;
+  const written = stored.legs.length === 1 ? legs : legs.filter(wasUsed);
   return adviseSource(paths, name, written.length === 1 ? written[0]?.place : undefined);
 }
 

@@ -24,6 +24,7 @@ import { IDLE_BEAT_MS } from '../../io/idleness.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { every, sleep } from '../../io/timers.ts';
 import type { LegFacts } from '../../legs/leg.ts';
+import { withServedUse } from '../../legs/server/served-records.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { type OtherUse, onceCompleteLegs, withOtherUse } from '../../schema/recorded-state.ts';
@@ -209,8 +210,9 @@ export class ActiveFileStore implements ActiveStore {
     snapshot: EngineSnapshot,
   ): Promise<AbsentJudgement | null> {
     if (found === null) return null;
-    const { stateFile } = this.#files;
-    const verdict = judgeLeg(stateFile, stateFile.legs[leg] ?? null, found);
+    const { paths, stateFile } = this.#files;
+    const known = stateFile.legs[leg] ?? null;
+    const verdict = judgeLeg(stateFile, known, withServedUse(paths, known?.path ?? '', found));
     const { service, mayBeComplete } = judgeReturn(this.#files, snapshot, leg, { found, verdict });
     return { ...verdict, service, mayBeComplete };
   }

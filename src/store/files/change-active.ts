@@ -33,6 +33,7 @@ import { refuseLegsInUse } from '../../legs/identity/legs-in-use.ts';
 import { findPathTarget } from '../../legs/identity/path-watch.ts';
 import type { LegFacts } from '../../legs/leg.ts';
 import { returnsByItself } from '../../legs/open-legs.ts';
+import { withServedUse } from '../../legs/server/served-records.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import { mediumKind } from '../../schema/medium.ts';
 import type { LegRecord } from '../../schema/recorded-state.ts';
@@ -344,7 +345,11 @@ export class ActiveChanges {
     const isWritten = isOpen && servedData !== null && facts.server?.data !== servedData;
     const { stateFile } = this.#files;
     const known = followServer(stateFile.legs[leg] ?? null, facts, servedData);
-    const judged = judgeLeg(stateFile, known, facts.found);
+    const judged = judgeLeg(
+      stateFile,
+      known,
+      withServedUse(this.#files.paths, place.path, facts.found),
+    );
     const verdict = doubtSnapshot(judged, this.#files.table, leg, place.path);
     const isCopy = verdict.kind === 'unproved';
     if (isWritten) return { leg: place, isBlank: true, isCopy };

@@ -51,6 +51,7 @@ import {
 } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/identity/legs-in-use.ts';
 import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
+import { withServedUses } from '../../legs/server/served-records.ts';
 import { withoutHeld } from '../../schema/damage-record.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
@@ -132,7 +133,8 @@ async function readMirror(
   const { definition } = followed;
   const examined = followed.stored === null ? atOldNames : await examineLegs(definition);
   const seen = withClearedLeg(definition, change);
-  const found = withNewFile(seen, onlineLegsIn(seen, examined), newFile);
+  const online = withServedUses(paths, seen, onlineLegsIn(seen, examined));
+  const found = withNewFile(seen, online, newFile);
   const isMove = change.change === 'moveLeg';
   if (isMove) {
     const [moved = null] = await findOnlineLegs({ ...definition, legs: [change.to] });

@@ -43,6 +43,7 @@ import {
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import type { OpenedDevices } from '../../legs/open-legs.ts';
 import { closeLeg, deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
+import { withServedUses } from '../../legs/server/served-records.ts';
 import { prepareTakeOver } from '../../legs/sources/take-over.ts';
 import {
   isSameLeg,
@@ -369,7 +370,7 @@ async function completeInput(
 ): Promise<PlanInput> {
   const { paths, name, degraded, confirmed, readOnly } = request;
   const { definition } = stored;
-  const found = await recognizeOpenLegs(definition, available);
+  const found = withServedUses(paths, definition, await recognizeOpenLegs(definition, available));
   if (stored.stateFile !== null) refuseNewExchange(definition, stored.stateFile, found);
   const stateFile = stored.stateFile && recordLostData(stored.stateFile, found);
   if (mayWrite && stateFile !== null && stateFile !== stored.stateFile) {

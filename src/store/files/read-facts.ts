@@ -37,6 +37,7 @@ import {
 } from '../../legs/examine-legs.ts';
 import { noAnswerError } from '../../legs/local-leg.ts';
 import { deviceRequests } from '../../legs/open-legs.ts';
+import { withServedUses } from '../../legs/server/served-records.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import { descendsFrom } from '../../schema/lineage.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
@@ -103,7 +104,7 @@ async function readAsDefined(
   const { definition } = followed;
   const read = stored.ok ? accept(followed.stateFile) : stored;
   const examined = followed.stored === null ? atOldNames : await examine(definition);
-  const found = onlineLegsIn(definition, examined);
+  const found = withServedUses(paths, definition, onlineLegsIn(definition, examined));
   const offline = offlineLegsIn(definition, examined);
   const known = { definition, stateFile: followed.stateFile, found, offline };
   const { plan, touched } = read.ok ? planNext(paths, known) : { plan: read, touched: null };

@@ -35,6 +35,7 @@ import { DiskSearch, findPathOf, isOfDisk } from '../../legs/identity/renamed-di
 import { ReturnPauses } from '../../legs/identity/return-pauses.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { deviceRequests, returnsByItself } from '../../legs/open-legs.ts';
+import { withServedUse } from '../../legs/server/served-records.ts';
 import type { LegDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord } from '../../schema/recorded-state.ts';
@@ -202,7 +203,8 @@ export class ReturningDisks {
     const snapshot = await this.#host.snapshot();
     const leg = this.#find(uuid);
     if (leg === null || table.view !== this.#files.table.view) return null;
-    const verdict = judgeLeg(this.#files.stateFile, leg.record, found);
+    const { paths, stateFile } = this.#files;
+    const verdict = judgeLeg(stateFile, leg.record, withServedUse(paths, leg.place.path, found));
     const judged = judgeReturn(this.#files, snapshot, leg.index, { found, verdict });
     return { ...judged, isNeeded: !hasSource(table, snapshot, leg.index) };
   }

@@ -2,6 +2,7 @@
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { quoted } from '../../../../src/core/printable.ts';
+import type { DiskFacts } from '../../machine/block-device.ts';
 import { cloneFiles } from '../../machine/files.ts';
 import { copy } from '../support/file-tools.ts';
 import { ModelDisk, reboot } from '../support/model-disk.ts';
@@ -418,10 +419,10 @@ describe('a served disk without a label', () => {
   type Host = ReturnType<typeof hostIn>;
 
   /** The disk is not empty, so its server offers all of it. */
-  async function createMirror() {
+  async function createMirror(facts: Partial<DiskFacts> = {}) {
     const directory = scratchDirectory();
     const [first, second] = [hostIn(directory), hostIn(directory, 'server')];
-    const disk = new ModelDisk({ sizeBytes: 2 * MIB });
+    const disk = new ModelDisk({ sizeBytes: 2 * MIB, ...facts });
     overwrite(disk.path, 0, 'used');
     const server = await new ModelLeg(disk.path, [], directory).start();
     const notes = await first.errorOf(`create m a ${server.uri} --size 2M --source a --yes`);
@@ -546,6 +547,63 @@ describe('a served disk without a label', () => {
     await server.kill('SIGTERM');
     await followRefusal(second, `import m ${disk.path}`);
     expect(await replaceValue(second, OLD)).toBe(OTHER);
+  });
+
+  /** The second machine takes over, and then serves the disk again. */
+  async function failOver(facts: Partial<DiskFacts>, ...lines: string[]) {
+    const { first, second, disk, server } = await createMirror(facts);
+    await first.mirror.activate();
+    await replaceValue(first, OLD);
+    await first.do('deactivate m');
+    await server.kill('SIGTERM');
+    await followRefusal(second, `import m ${disk.path}`);
+    for (const line of lines) await second.do(line);
+    await second.mirror.activate();
+    await replaceValue(second, NEW);
+    await second.do('deactivate m');
+    await server.start();
+    return { first, second, disk, server };
+  }
+
+  /** The restart ends the count of writes, by which the second machine would notice the first. */
+  async function failOverAndBack(facts: Partial<DiskFacts>, ...lines: string[]) {
+    const { first, second, disk, server } = await failOver(facts, ...lines);
+    await followRefusal(first, `import m a ${server.uri}`);
+    await replaceValue(first, OTHER);
+    await first.do('deactivate m');
+    await server.kill();
+    await reboot(disk);
+    return { second, disk, server };
+  }
+
+  test.each([
+    { bus: 'sata', lines: [] },
+    { bus: 'usb', lines: [] },
+    { bus: 'sata', lines: ['set m checksums=on'] },
+    { bus: 'sata', lines: ['leg add m c'] },
+  ] as const)(
+    'keeps the definition of a failover from starting after the way back: %j',
+    async ({ bus, lines }) => {
+      const { second, disk, server } = await failOverAndBack({ bus }, ...lines);
+      await server.start();
+      expect((await second.mirror.status()).health).toBe('unknown');
+      await server.kill('SIGTERM');
+      expect(await second.errorOf('activate m --detach')).toContain('was served to another mirror');
+      await followRefusal(second, `import m ${disk.path}`);
+      expect(await replaceValue(second, OLD)).toBe(OTHER);
+      await second.do('deactivate m');
+      await reboot(disk);
+      await second.mirror.activate();
+      expect(await replaceValue(second, NEW)).toBe(OLD);
+    },
+  );
+
+  test('lets the definition of a failover start if no other mirror has taken the disk', async () => {
+    const { second, disk, server } = await failOver({});
+    await server.kill('SIGTERM');
+    await reboot(disk);
+    await second.mirror.activate();
+    expect(await replaceValue(second, OTHER)).toBe(NEW);
   });
 });
 
