@@ -59,6 +59,8 @@ export class StateAndLabels {
   /** For the labels. */
   findProtections: () => readonly string[] = () => [];
   #lastWrites: Promise<void> = Promise.resolve();
+  /** The legs whose use is recorded. They stay locked, so no server can end that record. */
+  readonly #recordedUses = new WeakSet<OpenDevice>();
 
   constructor(
     paths: StatePaths,
@@ -300,8 +302,11 @@ export class StateAndLabels {
   /** Like a label, this tells the mirror of another machine that its leg has been used here. */
   #recordLocalUse(): void {
     for (const [leg, { path }] of this.table.definition.legs.entries()) {
-      if (isNbdUri(path) || this.isAbsent(leg)) continue;
-      recordLocalUse(this.paths, this.stateFile.legs[leg]?.identity ?? null);
+      const device = this.table.devices[leg] as OpenDevice;
+      if (isNbdUri(path) || this.isAbsent(leg) || this.#recordedUses.has(device)) continue;
+      const identity = this.stateFile.legs[leg]?.identity ?? null;
+      recordLocalUse(this.paths, identity);
+      if (identity !== null) this.#recordedUses.add(device);
     }
   }
 

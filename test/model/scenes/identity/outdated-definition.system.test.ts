@@ -607,6 +607,22 @@ describe('a served disk without a label', () => {
   });
 });
 
+test('a served disk with a label stays in use beside a local leg with its serial number', async () => {
+  const directory = scratchDirectory();
+  const [first, second] = [hostIn(directory), hostIn(directory, 'server')];
+  const facts = { bus: 'usb', serial: '0123456789ABCDEF', sizeBytes: 2 * MIB } as const;
+  const [served, local] = [new ModelDisk(facts), new ModelDisk(facts)];
+  const server = await new ModelLeg(served.path, [], directory).start();
+  await first.do(`create m ${server.uri} --size 1M --yes`);
+  await first.use(OLD);
+  await server.kill('SIGTERM');
+  await second.do(`create m ${local.path} --size 1M --yes`);
+  await second.use(NEW);
+  await reboot(served, local);
+  await server.start();
+  expect(await first.read()).toBe(OLD);
+});
+
 test('`scan` and `import` name a leg that was catching up, and the status remembers it', async () => {
   const directory = scratchDirectory();
   const [first, second] = [hostIn(directory), hostIn(directory, 'second')];
