@@ -419,8 +419,6 @@ export class Engine {
         break;
       case 'resumeRecovery':
         if (this.#stopPhase !== 'none' || this.state.isReadOnly) break;
-        // Resuming may end the trial of a failing leg, whose read errors would then pass for bad sectors.
-        if (this.state.legs.trials.legs !== NO_LEGS) this.state.badBytes.retry();
         this.recovery.resume();
         this.repair.resume();
         break;
@@ -452,8 +450,7 @@ export class Engine {
     switch (request.kind) {
       case 'retryUnreadable':
         if (badBytes.unreadable.length === 0) return;
-        badBytes.retry();
-        this.repair.replaceUnreadable(badBytes.retried);
+        this.repair.retryUnreadable();
         break;
       case 'takeStaleBytes':
         this.repair.replaceUnreadable(badBytes.choose(request));

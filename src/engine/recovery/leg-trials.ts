@@ -15,6 +15,7 @@ import { type Failure, nextFailure } from './recovery-scheduler.ts';
 export class LegTrials {
   #legs: LegMask = NO_LEGS;
   readonly #failures = new Map<LegIndex, Failure>();
+  #endCount = 0;
 
   /** The legs on trial, including those that wait. */
   get legs(): LegMask {
@@ -24,6 +25,11 @@ export class LegTrials {
   /** The legs to which the last copy has failed. Their trials are not reported as a recovery. */
   get failingLegs(): LegMask {
     return this.#failures.size === 0 ? NO_LEGS : maskOfLegs([...this.#failures.keys()]);
+  }
+
+  /** Increases whenever a trial ends. */
+  get endCount(): number {
+    return this.#endCount;
   }
 
   dueLegs(now: number): LegMask {
@@ -42,6 +48,7 @@ export class LegTrials {
   }
 
   end(legs: LegMask): void {
+    if (intersection(this.#legs, legs) !== NO_LEGS) this.#endCount += 1;
     this.#legs = without(this.#legs, legs);
     for (const leg of legsOf(legs)) this.#failures.delete(leg);
   }

@@ -79,6 +79,8 @@ export class RepairQueue {
   /** `recoveryStarted` was emitted for the waiting rewrites. Scripts expect that event before `inSync`. */
   #hasStarted = false;
   #hadUnreadable = false;
+  /** `LegTrials.endCount` in the previous step. */
+  #endedTrials = 0;
 
   constructor(state: MirrorState, log: LogPath, workers: Workers) {
     this.#state = state;
@@ -155,6 +157,13 @@ export class RepairQueue {
     }
   }
 
+  /** A leg that may have the unreadable bytes works again. */
+  retryUnreadable(): void {
+    const { badBytes } = this.#state;
+    badBytes.retry();
+    this.replaceUnreadable(badBytes.retried);
+  }
+
   /** Queues a salvage of each region with these bytes, unless recovery is going to salvage it anyway. */
   replaceUnreadable(ranges: ByteRanges): void {
     const { legs } = this.#state;
@@ -215,6 +224,7 @@ export class RepairQueue {
     const hasUnreadable = this.#state.badBytes.unreadable.length > 0;
     if (this.#hadUnreadable && !hasUnreadable && this.#unread.size === 0) this.#forgetErrors();
     this.#hadUnreadable = hasUnreadable;
+    this.#retryAfterTrials();
     this.#locks.advance();
     if (this.#unverified.size > 0 && !this.#isRefused) {
       this.#lockForVerification(this.#urgent);
@@ -254,6 +264,13 @@ export class RepairQueue {
         this.rewriteLocked(region, rest, done, repaired);
       },
     });
+  }
+
+  /** However a trial ends, the read errors of its leg would from then on pass for bad sectors. */
+  #retryAfterTrials(): void {
+    const { endCount } = this.#state.legs.trials;
+    if (endCount > this.#endedTrials) this.retryUnreadable();
+    this.#endedTrials = endCount;
   }
 
   /** The first `limit` regions that have a byte of `ranges`. */

@@ -12,6 +12,7 @@ export const KNOWN_HISTORIES = {
   'data is not at risk while a new daemon connects its legs': `${ETCD}; kill host1; start host1`,
   'a bad sector after a failover is not called lost': `${ETCD}; write 20k+4k; power-cut host1; unreadable b 16k+4k; settle; boot host1; settle; read 0+48k; mend`,
   'the first step takes unreadable bytes from a disk that works again': `${REMOTE}; die b cold; load 1; unreadable a 20k+4k; mend`,
+  'a disk that passes its trial is asked for the unreadable bytes again': `${REMOTE}; unreadable b 0+4k; die a cold; load 1; mend`,
   'a disk that works again is not awaited': `${REMOTE} --checksums; settle; die b cold; load 3; unreadable a 20k+4k; mend`,
   'a dead disk that was taken offline is replaced first': `${REMOTE}; die b; load 1; leg fail m b; mend`,
   'a disk that dies while it is offline can be replaced': `${ETCD}; leg fail m b; die b; mend`,
