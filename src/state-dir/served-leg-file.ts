@@ -50,6 +50,8 @@ const reader = object(
     bootId: text,
     /** See io/identity/leg-identity.ts. */
     identity: nullable(text),
+    /** Of a disk without a serial number that has returned: the identity that mirrors know, and its own. */
+    identityChange: optional(object({ from: nullable(text), to: nullable(text) })),
     /** Of a disk that can be unplugged. */
     connection: optional(connection),
     /** See `ServedData.labelledLeg`. */
@@ -73,7 +75,14 @@ const reader = object(
   'refuse',
 );
 type Stored = ValueOf<typeof reader>;
-type OptionalKey = 'seen' | 'labelMove' | 'sentLabel' | 'connection' | 'labelledLeg' | 'absence';
+type OptionalKey =
+  | 'seen'
+  | 'identityChange'
+  | 'labelMove'
+  | 'sentLabel'
+  | 'connection'
+  | 'labelledLeg'
+  | 'absence';
 export type ServedLeg = Omit<Stored, OptionalKey | 'otherUse'> &
   Partial<Pick<Stored, OptionalKey>> & {
     readonly otherUse?: (OtherUse & { readonly label?: string | undefined }) | undefined;

@@ -79,6 +79,7 @@ test.each(
     'an activation after a restart notices the visit of an outdated served disk without a serial number': `nameless-served 2; write 116k+8k; unplug a; flush; sleep 3; visit a 0+4k; restart b a; ${ACTIVATE}`,
     'a served disk without a serial number returns by itself after a long absence':
       'nameless-served 2; unplug b; sleep 720; mend 0',
+    'a served disk without a serial number returns by itself to the next daemon': `nameless-served 2; unplug a; crash; ${ACTIVATE}; mend 0`,
     'the advice works for a served disk without a serial number that was visited, and then away for long':
       'nameless-served 2; unplug b; write 4k+8k; sleep 8; visit b 0+4k; restart a b; ' +
       `${ACTIVATE}; unplug b; sleep 720; mend 0`,

@@ -226,7 +226,8 @@ export class LegServer {
     else if (hasLostWrites) this.#beginIncarnation();
     const { identity, connection } = found;
     const absence = data === 'unwatched' ? randomUUID() : this.#state.absence;
-    this.#record({ ...this.#state, identity, connection, absence, stamp: null });
+    const identityChange = followIdentity(this.#state, identity, data);
+    this.#record({ ...this.#state, identity, identityChange, connection, absence, stamp: null });
   }
 
   /** Loads gRPC only for a server that uses it. */
@@ -365,7 +366,8 @@ export class LegServer {
   #examine(): FoundLeg {
     const found = recognizeDevice(this.#range);
     const stamp = reportedStamp(this.#state, found.stamp);
-    return { ...found, stamp, isShort: this.#ends.isShort(legIndex(0)) };
+    const identity = reportedIdentity(this.#state, found.identity);
+    return { ...found, identity, stamp, isShort: this.#ends.isShort(legIndex(0)) };
   }
 
   /**
@@ -554,6 +556,24 @@ function inheritAbsence(
   const isOtherLeg = before.labelledLeg !== undefined && before.labelledLeg !== now.labelledLeg;
   const isUnwatched = isOtherLeg || hasFlag(before.stamp, 'unwatched');
   return { absence: isUnwatched ? randomUUID() : before.absence };
+}
+
+/**
+ * A disk without a serial number returns with another identity. Only its server has seen it leave, and can
+ * recognize it. So if it has the same data, it keeps the identity that mirrors have recorded.
+ */
+function followIdentity(
+  before: ServedLeg,
+  identity: string | null,
+  data: DiskReturn['data'],
+): ServedLeg['identityChange'] {
+  const isRecognized = data === 'same' || data === 'unwatched';
+  if (!isRecognized || !isTemporary(identity)) return undefined;
+  return { from: reportedIdentity(before, before.identity), to: identity };
+}
+
+function reportedIdentity({ identityChange }: ServedLeg, identity: string | null): string | null {
+  return identityChange?.to === identity ? identityChange.from : identity;
 }
 
 /** A disk whose label cannot be read proves nothing. */

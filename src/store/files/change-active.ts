@@ -31,12 +31,9 @@ import { pathAnswers, peekDevice } from '../../io/open/probe-device.ts';
 import { examineLegs, findOnlineLegs } from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/identity/legs-in-use.ts';
 import { findPathTarget } from '../../legs/identity/path-watch.ts';
-import type { LegFacts } from '../../legs/leg.ts';
 import { returnsByItself } from '../../legs/open-legs.ts';
 import { withServedUse } from '../../legs/server/served-records.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
-import { mediumKind } from '../../schema/medium.ts';
-import type { LegRecord } from '../../schema/recorded-state.ts';
 import { counterOf } from '../../schema/status/engine-counters.ts';
 import { growFiles } from '../grow-devices.ts';
 import { estimateFromMap, isCompleteCopy, type PlannedChange, planChange } from '../plan-change.ts';
@@ -344,7 +341,7 @@ export class ActiveChanges {
     // since it was last attached.
     const isWritten = isOpen && servedData !== null && facts.server?.data !== servedData;
     const { stateFile } = this.#files;
-    const known = followServer(stateFile.legs[leg] ?? null, facts, servedData);
+    const known = stateFile.legs[leg] ?? null;
     const judged = judgeLeg(
       stateFile,
       known,
@@ -381,20 +378,6 @@ export class ActiveChanges {
       current: current?.filter((leg) => leg !== failed),
     });
   }
-}
-
-/**
- * A disk without a serial number returns with another identity. If its server still has the data of the
- * last attachment, `servedData`, then it has recognized the disk.
- */
-function followServer(
-  record: LegRecord | null,
-  { found, server }: LegFacts,
-  servedData: string | null,
-): LegRecord | null {
-  if (record === null || found === null || servedData === null) return record;
-  const isRecognized = server?.data === servedData && mediumKind(found.identity) === 'nameless';
-  return isRecognized ? { ...record, identity: found.identity } : record;
 }
 
 /** Opening a local leg blocks this thread while it hangs, and for seconds while it is locked. */

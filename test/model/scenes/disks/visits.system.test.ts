@@ -147,6 +147,45 @@ test.each([
   },
 );
 
+test.each([
+  { awayMs: 3000, visit: null, isUsed: true },
+  { awayMs: 11 * 60_000, visit: FAR, isUsed: true },
+  { awayMs: 3000, visit: BLOCK, isUsed: false },
+])(
+  'a served disk without a serial number leaves before the activation, for $awayMs ms, with a visit at $visit',
+  async ({ awayMs, visit, isUsed }) => {
+    const { mirror, client } = await DiskMirror.on('leg serve without serial numbers');
+    const [disk] = mirror.disks;
+    await LEAVE['a deactivation'](mirror, client);
+    await disk.unplug();
+    await passLong(awayMs);
+    if (visit !== null) disk.visit(visit, block(FOREIGN));
+    const next = await mirror.serve();
+    await next.write(0, block(1));
+    disk.plug();
+    await (isUsed ? mirror.untilWhole() : expectUntouched(mirror, next));
+    expect(mirror.contentOf(1)[FAR]).toBe(0);
+  },
+);
+
+test('a served disk without a serial number keeps its identity through two returns and a new server', async () => {
+  const { mirror, client } = await DiskMirror.on('leg serve without serial numbers');
+  const [[disk], [server]] = [mirror.disks, mirror.servers];
+  const { path } = disk;
+  await LEAVE['a deactivation'](mirror, client);
+  for (let round = 0; round < 2; round += 1) {
+    await disk.unplug();
+    await pass(3000);
+    disk.plug();
+    await pass(2 * RETURN_MS);
+  }
+  expect(disk.path).toBe(path);
+  await server.kill('SIGTERM');
+  await server.start();
+  expect((await mirror.run('activate', 'm', '--detach')).stderr).toContain('nothing to copy');
+  await mirror.untilWhole();
+});
+
 test.each(['SATA', 'USB without a serial number'] as const)(
   '%s: errors before a disk leaves neither hide a mount nor keep the disk out',
   async (way) => {
