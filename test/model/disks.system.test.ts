@@ -61,6 +61,8 @@ test.each(
     'checksums refuse the foreign write on the only disk, until the other one returns':
       'sata 2 --checksums; unplug a; unplug b; sleep 720; visit b 124k+4k; plug b; sleep 4; ' +
       'read 0+128k; read 0+124k; mend 0',
+    'disks that another computer has changed alike serve, although their data is not called safe':
+      'sata 2 --checksums; deactivate m; unplug a; visit a 4k+4k; unplug b; visit b 4k+4k; mend 0',
     'a served disk that was given up, and returns in doubt, is compared when it is online again':
       'served 2; sleep 3; unplug b; sleep 2; write 80k+8k; plug b; unplug a; sleep 720; mend 0',
     'the status names a disk that needs its owner, although a change of the table waits for it':

@@ -44,6 +44,8 @@ export const IN_USE = { missedAtMs: NEVER, sealedAtMs: NEVER, unwatchedAtMs: NEV
 export class Bay {
   /** In the order of the legs. */
   members: readonly Member[];
+  /** Another computer has written the same sector of two disks. */
+  wereChangedAlike = false;
   readonly layout: Layout;
   readonly #machine: Machine;
   readonly #session: Session;
@@ -184,7 +186,12 @@ export class Bay {
   visit(member: Member, range: ByteRange): void {
     this.#remove(member.label);
     const bytes = this.contentOf(member.label);
-    for (let at = range.offset; at < endOf(range); at += SECTOR) fillSector(bytes, at, FOREIGN);
+    const others = this.members.filter((one) => one !== member);
+    for (let at = range.offset; at < endOf(range); at += SECTOR) {
+      fillSector(bytes, at, FOREIGN);
+      const isAlike = others.some(({ label }) => this.contentOf(label).readInt32LE(at) === FOREIGN);
+      this.wereChangedAlike ||= isAlike;
+    }
   }
 
   swap(labels: readonly string[]): void {

@@ -1,6 +1,7 @@
 /** What must hold after each step of a history of disks; simulator/PROMISES.md lists it. */
 import { type ByteRange, endOf } from '../../../src/core/byte-ranges.ts';
 import { isOnline, type MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
+import { isOutdatedSum } from '../../../src/schema/trouble-record.ts';
 import { SECTOR } from '../machine/files.ts';
 import { Violation } from '../steps.ts';
 import type { Bay, Member } from './bay.ts';
@@ -23,9 +24,12 @@ export interface Moment {
 
 /** The disks from which the mirror can serve all data now. */
 export function findServing({ status, bay }: Moment): Member[] {
+  // Equal legs that fail a checksum serve, but nobody knows whether their data is right.
+  const isUnproved = bay.wereChangedAlike && status.incidents.some(isOutdatedSum);
+  const whole = isUnproved ? 'unknown' : 'complete';
   return bay.members.filter(({ label }, index) => {
     const leg = status.legs[index];
-    const isComplete = leg !== undefined && isOnline(leg) && leg.data === 'complete';
+    const isComplete = leg !== undefined && isOnline(leg) && leg.data === whole;
     return status.active && isComplete && leg.connection?.connected !== false && bay.isHeld(label);
   });
 }
