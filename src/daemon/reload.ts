@@ -41,10 +41,7 @@ export class Reload {
     this.#parts = parts;
     const { plan, table } = parts.activeStore;
     this.loadedView = table.view;
-    this.check = this.#createCheck(plan.copyRegions === plan.geometry.regionCount, [
-      ...plan.blank,
-      ...plan.overwritten,
-    ]);
+    this.check = this.#createCheck(plan.copyRegions === plan.geometry.regionCount);
     this.map = new MapReader(table.view, table.definition.legs.length);
   }
 
@@ -62,8 +59,7 @@ export class Reload {
     const { legs } = activeStore.table.definition;
     this.check.followLegs((old) => legs[load.known.indexOf(old)]?.path);
     this.#closeCheck();
-    const filled = load.known.flatMap((old, leg) => (old === null ? [leg] : []));
-    this.check = this.#createCheck(filled.length > 0, filled, this.check);
+    this.check = this.#createCheck(load.known.includes(null), this.check);
     const resumed = await worker().load(load);
     this.loadedView = activeStore.table.view;
     await loaded(resumed);
@@ -114,23 +110,19 @@ export class Reload {
     if (!this.#parts.activeStore.isReadOnly) this.check.writeReport();
   }
 
-  #createCheck(
-    copiesEverything: boolean,
-    filled: readonly number[],
-    previous?: ActiveCheck,
-  ): ActiveCheck {
+  #createCheck(copiesEverything: boolean, previous?: ActiveCheck): ActiveCheck {
     const { activeStore, worker, report } = this.#parts;
     const { definition, view } = activeStore.table;
     return new ActiveCheck({
       paths: activeStore.request.paths,
       definition,
       copiesEverything,
-      filledLegs: activeStore.isReadOnly ? [] : filled,
       onlyLooks: previous?.onlyLooks ?? false,
       previous: previous?.report ?? null,
       differing: view.differing,
       fixedSource: activeStore.fixedSource,
       nonVoters: () => activeStore.nonVoters ?? [],
+      withdrawVotes: (legs) => activeStore.withdrawVotes?.(legs),
       run: (command) => worker().run(command),
       report,
     });

@@ -140,8 +140,8 @@ const report = object({
    */
   imported: optional(object({ uncompared: listOf(count), voters: listOf(text) })),
   /**
-   * The legs that were filled since the last complete check. They repeat any damage that the primary had, so
-   * they have no vote. Absent if there are none.
+   * The legs that were filled or have caught up since the last complete check. They repeat any damage that the
+   * primary had, so they have no vote. Absent if there are none.
    */
   copies: optional(listOf(count)),
 });

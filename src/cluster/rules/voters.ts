@@ -3,7 +3,7 @@
  * report that says so belongs to one machine. So a leg votes only while it has the key `voter/LEG`:
  *
  *   written   when the mirror is created, and after each complete check
- *   deleted   before the leg gets a complete copy, because it is added or its disk was exchanged
+ *   deleted   when the leg is added or its disk was exchanged, and when it begins to catch up
  *
  * Earlier releases write no such key, so their legs have no vote until the next complete check.
  */

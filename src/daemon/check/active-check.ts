@@ -42,8 +42,6 @@ export interface CheckHost {
   readonly definition: MirrorDefinition;
   /** All regions are copied to some leg after the last check. */
   readonly copiesEverything: boolean;
-  /** The legs that get a complete copy from the primary. Empty if the mirror is read-only. */
-  readonly filledLegs: readonly number[];
   /** One byte per region, 1 if it is mismatched; written by the engine. */
   readonly differing: Uint8Array;
   /** The only leg that a repair may copy from, while other machines read it; null: any leg. */
@@ -54,6 +52,7 @@ export interface CheckHost {
   readonly previous?: CheckReport | null;
   /** See `ActiveStore`. */
   nonVoters?(): readonly number[];
+  withdrawVotes?(legs: readonly number[]): void;
   run(command: EngineCommand): Promise<EngineSnapshot>;
   report(notice: Notice): void;
   /** Takes the report instead of its file. */
@@ -94,8 +93,6 @@ export class ActiveCheck {
     if (host.copiesEverything && report !== null && !isUnfinished(report)) {
       this.#recorder.update({ state: 'outdated' });
     }
-    // A report that cannot be read is replaced only by a check.
-    if (this.#file.error === null && this.#recorder.noteCopies(host.filledLegs)) this.writeReport();
   }
 
   get report(): CheckReport | null {
@@ -213,6 +210,10 @@ export class ActiveCheck {
       this.writeReport();
       return null;
     }
+    if (event.event === 'legsCopied') {
+      this.#noteCopies(event.legs);
+      return null;
+    }
     if (event.event === 'repair') this.#withdrawVote(event.leg, event.region);
     if (event.event === 'mismatch') {
       const { region, repairs: repaired, difference } = event;
@@ -224,6 +225,12 @@ export class ActiveCheck {
     }
     if (!('tally' in event)) return formatEvent(event, this.#host.definition, failure);
     return this.#handleCheckEvent(event);
+  }
+
+  #noteCopies(legs: readonly number[]): void {
+    this.#host.withdrawVotes?.(legs);
+    // A report that cannot be read is replaced only by a check.
+    if (this.error === null && this.#recorder.noteCopies(legs)) this.writeReport();
   }
 
   /** A bad sector of an imported leg is rewritten from one of several legs that may differ. */

@@ -88,7 +88,6 @@ class CheckRun {
       paths,
       definition: table.definition,
       copiesEverything: false,
-      filledLegs: readOnly ? [] : plan.blank,
       differing: table.view.differing,
       fixedSource: null,
       run: (command) => this.#worker.run(command),

@@ -165,22 +165,17 @@ export class CheckRecorder {
     });
   }
 
-  /**
-   * `filled`: the legs that get a complete copy. False if that need not be recorded, because they cannot help
-   * the primary to outvote an older leg.
-   */
-  noteCopies(filled: readonly number[]): boolean {
+  /** Recovery copies to the legs `copied`. False if that need not be recorded, because too few legs stay for a vote. */
+  noteCopies(copied: readonly number[]): boolean {
     const { legs } = this.#definition;
-    const voterCount = legs.filter(({ stage }) => stage !== 'leaving').length;
-    const olderCount = legs.filter((_, leg) => !filled.includes(leg)).length;
-    if (filled.length === 0 || olderCount < 2 || voterCount < VOTERS_MIN) return false;
+    if (legs.filter(({ stage }) => stage !== 'leaving').length < VOTERS_MIN) return false;
     if (this.#report === null) {
       const end = this.#differing.length;
       this.begin({ first: 0, end, repairFrom: null, throttle: null, anew: true });
       this.update({ state: 'outdated' });
     }
     const report = this.#report as CheckReport;
-    this.#report = { ...report, copies: [...new Set([...(report.copies ?? []), ...filled])] };
+    this.#report = { ...report, copies: [...new Set([...(report.copies ?? []), ...copied])] };
     return true;
   }
 

@@ -138,9 +138,10 @@ export class VerifyPath {
     // A leg that cannot be read says nothing about the others.
     const trusted = job.trusted !== null && has(legs, job.trusted) ? job.trusted : null;
     const evidence = { range, blockBytes, expected, survey, legs, inSync, trusted, damage };
+    const { nonVoters, copiedLegs } = this.#state.trust.mismatches;
     const judgement = judgeBlocks({
       ...evidence,
-      nonVoters: this.#state.trust.mismatches.nonVoters,
+      nonVoters: union(nonVoters, copiedLegs),
       isVoteClosed: this.#isVoteClosed(job.region),
     });
     const heard = trusted === null ? legs : syncMap.allLegs;

@@ -327,11 +327,13 @@ export class CheckPath {
     const { compared, skipped } = this.#tally;
     const isComplete = compared + skipped >= this.#state.geometry.regionCount;
     if (event === 'checkFinished' && isComplete) this.#state.damage.restartCounts();
+    const { mismatches } = this.#state.trust;
+    // From here on the report knows whether these legs have a vote.
+    if (event === 'checkFinished') mismatches.copiedLegs = NO_LEGS;
     const trusted = this.#request?.repairFrom ?? null;
     if (event === 'checkFinished' && trusted !== null) this.#state.damage.acceptErrors(trusted);
     this.#emit(event);
-    if (this.#hadUncompared && !this.#state.trust.mismatches.hasUncompared)
-      this.#state.members.reportIfInSync();
+    if (this.#hadUncompared && !mismatches.hasUncompared) this.#state.members.reportIfInSync();
   }
 
   #emit(event: CheckEvent): void {

@@ -299,6 +299,8 @@ export const UNCOMPARED = 2;
 export class Mismatches {
   /** Legs without a vote in a mismatch, because their data may only be a copy of another leg's version. */
   nonVoters = NO_LEGS;
+  /** The legs that have become such a copy since the last check has ended. The next request may not list them yet. */
+  copiedLegs = NO_LEGS;
   /** Lets a shared log store the set. */
   onChange: (region: RegionIndex, differs: boolean) => void = () => {};
   onVersionsChange: (region: RegionIndex) => void = () => {};

@@ -131,6 +131,11 @@ export class ActiveEtcdStore implements ActiveStore {
     return table.stored.legs.flatMap((id, leg) => (others.voters.includes(id) ? [] : [leg]));
   }
 
+  withdrawVotes(legs: readonly number[]): void {
+    const { table, others } = this.#session;
+    others.withdrawVotes(table.stored.legs.filter((_, leg) => legs.includes(leg)));
+  }
+
   takeSums(): null {
     return null;
   }

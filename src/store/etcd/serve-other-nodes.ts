@@ -15,7 +15,7 @@ import {
 } from '../../cluster/rules/log-summary.ts';
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import { all, type Change, find, isComplete, type Put } from '../../cluster/rules/transaction.ts';
-import { grantVote, isVoter } from '../../cluster/rules/voters.ts';
+import { grantVote, isVoter, voterKey } from '../../cluster/rules/voters.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { describeFault, JsonFault, readJson } from '../../core/json-reader.ts';
 import type { StoreHost } from '../../daemon/active-store.ts';
@@ -124,6 +124,16 @@ export class OtherNodes {
       await this.read();
     };
     this.#published = this.#published.then(grant).catch(expected);
+  }
+
+  /** Recovery copies to `legs`. No later copy repeats this, so it is tried until etcd answers. */
+  withdrawVotes(legs: readonly string[]): void {
+    const withdraw = async (): Promise<void> => {
+      const commit = () => this.#stored.commit({ deletes: legs.map(voterKey) }).catch(expected);
+      while ((await commit()) instanceof MirrorError && !this.#isClosed)
+        await sleep(WAIT_MS_MAX, { ref: false });
+    };
+    this.#published = this.#published.then(withdraw);
   }
 
   publish(event: EngineEvent): void {

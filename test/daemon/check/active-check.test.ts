@@ -43,7 +43,6 @@ class Session {
       paths,
       definition: HOME,
       copiesEverything,
-      filledLegs: [],
       differing: this.differing,
       fixedSource,
       run: async (command) => this.#run(command),

@@ -238,6 +238,25 @@ for (const how of ['added', 'exchanged in place'] as const) {
   });
 }
 
+test('a leg that has caught up has no vote on a machine that has not seen the copy', async () => {
+  const { legs, first, second } = await createMirror(3);
+  const client = await first.serve();
+  overwrite(legs[0].file, AT, blockOf(WRONG));
+  await first.do('leg', 'fail', 'm', '2');
+  await client.write(NEARBY, blockOf(NEW));
+  await client.close();
+  // A change of the table would resync a region that is still marked on all legs.
+  await poll(() => commit({ reads: [all('mark/')] }).entries).toEqual([]);
+  await first.do('leg', 'clear', 'm', '2');
+  await poll(() => valueOn(legs[2])).toBe(WRONG);
+  await first.inSync();
+  await first.do('deactivate', 'm');
+  await second.activate();
+  await second.run('check', 'm', '--repair', '--yes');
+  expect((await second.status()).check?.state).toBe('finished');
+  expect(legs.map(valueOn)).toEqual([WRONG, RIGHT, WRONG]);
+});
+
 test('a complete check gives a new leg its vote on all machines', async () => {
   const [{ legs, first, second }, added] = await Promise.all([createMirror(2), serveLeg()]);
   await first.activate();

@@ -170,15 +170,55 @@ test.each(['active', 'inactive', 'restarted'])(
   },
 );
 
-test('a new leg votes after a complete check', async () => {
-  const mirror = await activeMirror(2);
-  await mirror.do('leg', 'add', 'm', 'new.img', '--yes');
-  await mirror.do('wait', 'm', '--until', 'idle');
-  await mirror.do('check', 'm');
-  overwrite(mirror.legs[1] ?? '', 0, Uint8Array.of(1));
-  await mirror.run('check', 'm', '--repair', '--yes');
-  expect(fs.readFileSync(mirror.legs[1] ?? '')[0]).toBe(0);
+/** Leg 1 misses a write at `offset`, and gets that region from the primary. */
+async function catchUp(mirror: ModelMirror, offset: number): Promise<void> {
+  await mirror.do('leg', 'fail', 'm', '1');
+  const client = await mirror.connect();
+  await client.write(offset, Buffer.alloc(4 * KIB, 2));
+  await client.close();
+  await mirror.do('leg', 'clear', 'm', '1');
+  await mirror.inSync();
+}
+
+test.each(['active', 'inactive', 'restarted'])(
+  'a leg that has caught up does not vote for damage that it got from the primary: %s',
+  async (when) => {
+    const mirror = await activeMirror(3);
+    const [primary = '', , right = ''] = mirror.legs;
+    overwrite(primary, 0, Uint8Array.of(1));
+    await catchUp(mirror, 8 * KIB);
+    if (when === 'inactive') await mirror.do('deactivate', 'm');
+    if (when === 'restarted') await mirror.kill().then(() => mirror.activate());
+    const { stdout } = await mirror.run('check', 'm', '--repair', '--yes', '--json');
+    expect(JSON.parse(stdout).tally).toMatchObject({ different: 1, repaired: 0 });
+    expect(fs.readFileSync(right)[0]).toBe(0);
+  },
+);
+
+test('a leg that catches up during a check has no vote in the rest of it', async () => {
+  const mirror = await activeMirror(3);
+  const [primary = '', , right = ''] = mirror.legs;
+  overwrite(primary, 3 * MIB, Uint8Array.of(1));
+  const { client } = await beginCheck(mirror, '--repair', '--yes', ...SLOWLY);
+  await catchUp(mirror, 3 * MIB + 8 * KIB);
+  const { stdout } = await finish(client);
+  expect(JSON.parse(stdout).tally).toMatchObject({ different: 1, repaired: 0 });
+  expect(fs.readFileSync(right)[3 * MIB]).toBe(0);
 });
+
+test.each(['is new', 'has caught up'])(
+  'a leg that %s votes after a complete check',
+  async (how) => {
+    const mirror = await activeMirror(how === 'is new' ? 2 : 3);
+    if (how === 'is new') await mirror.do('leg', 'add', 'm', 'new.img', '--yes');
+    else await catchUp(mirror, 8 * KIB);
+    await mirror.do('wait', 'm', '--until', 'idle');
+    await mirror.do('check', 'm');
+    overwrite(mirror.legs[0] ?? '', 0, Uint8Array.of(1));
+    await mirror.run('check', 'm', '--repair', '--yes');
+    expect(fs.readFileSync(mirror.legs[0] ?? '')[0]).toBe(0);
+  },
+);
 
 test('with a log in etcd, a leg that was added after a mismatch has no vote on another machine', async () => {
   const [a, b, c] = await Promise.all(['a', 'b', 'c'].map((name) => serveSharedLeg(name, 4 * MIB)));
