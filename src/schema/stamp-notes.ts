@@ -4,10 +4,10 @@
  * The stamp of a disk counts its writes only while it stays connected to one running system. So that a
  * disk can be judged after it was elsewhere, notes follow the stamp that is recorded for it:
  *
- *   head=SUMS   the checksums of the first pieces of the leg, which a mount or an erasure changes
- *   pages=SUMS  those of the single pages, in the pieces that had unflushed writes
- *   unwatched   it was out for long or on purpose, so others may have written anywhere
- *   unflushed   it was unplugged with writes in its cache
+ *   head=SUMS      the checksums of the first pieces of the leg, which a mount or an erasure changes
+ *   sectors=SUMS;… those of the single sectors, for each piece that had unflushed writes
+ *   unwatched      it was out for long or on purpose, so others may have written anywhere
+ *   unflushed      it was unplugged with writes in its cache
  *
  * The notes end with the stamp, when the mirror uses the leg again.
  */
@@ -17,12 +17,15 @@ export type StampFlag = 'unwatched' | 'unflushed';
 /** The head of a leg is this many pieces. That covers a file system at 0, or in a partition at 1 MiB. */
 export const HEAD_PIECES = 18;
 export const HEAD_PIECE_BYTES = 64 * 1024;
-export const HEAD_PAGE_BYTES = 4096;
 
-/** The checksums of what a disk has now; null: unknown. */
+/** Null: unknown. */
+type Sums = readonly (number | null)[];
+
+/** The checksums of what a disk has now. */
 export interface HeadSums {
-  readonly pieces: readonly (number | null)[];
-  readonly pages: readonly (number | null)[];
+  readonly pieces: Sums;
+  /** Of each piece. */
+  readonly sectors: readonly Sums[];
 }
 
 /** The checksums that a part may have: several after writes that were not flushed, and none if it is unknown. */
@@ -30,10 +33,11 @@ type Versions = readonly number[];
 
 export interface RecordedHead {
   readonly pieces: readonly Versions[];
-  readonly pages: readonly Versions[];
+  /** Of each piece; empty for one that has a checksum of its own. */
+  readonly sectors: readonly (readonly Versions[])[];
 }
 
-export const UNKNOWN_HEAD: RecordedHead = { pieces: [], pages: [] };
+export const UNKNOWN_HEAD: RecordedHead = { pieces: [], sectors: [] };
 
 export interface Stamp {
   /** Counts of different scopes cannot be compared. Null: the writes were not counted. */
@@ -52,7 +56,7 @@ const NO_SCOPE = '-';
 /** Carries the notes of a disk whose writes were not counted. */
 const NO_COUNT = `${NO_SCOPE} 0:0`;
 const HEAD = 'head=';
-const PAGES = 'pages=';
+const SECTORS = 'sectors=';
 
 export function parseStamp(text: string | null | undefined): Stamp {
   const [first = '', count = '', ...notes] = (text ?? NO_COUNT).split(' ');
@@ -61,14 +65,19 @@ export function parseStamp(text: string | null | undefined): Stamp {
     scope: scope === NO_SCOPE ? null : scope,
     start,
     count,
-    head: { pieces: parseSums(notes, HEAD), pages: parseSums(notes, PAGES) },
+    head: {
+      pieces: parseSums(findNote(notes, HEAD)),
+      sectors: findNote(notes, SECTORS)?.split(';').map(parseSums) ?? [],
+    },
     flags: notes.filter((note) => !note.includes('=')),
   };
 }
 
-function parseSums(notes: readonly string[], name: string): Versions[] {
-  const note = notes.find((one) => one.startsWith(name));
-  const parts = note?.slice(name.length).split(',') ?? [];
+const findNote = (notes: readonly string[], name: string): string | undefined =>
+  notes.find((one) => one.startsWith(name))?.slice(name.length);
+
+function parseSums(text: string | undefined): Versions[] {
+  const parts = text?.split(',') ?? [];
   return parts.map((part) =>
     part === '' ? [] : part.split('|').map((sum) => Number.parseInt(sum, 16)),
   );
@@ -81,10 +90,10 @@ export function withFlag(stamp: string | null, flag: StampFlag): string {
   return stamp !== null && hasFlag(stamp, flag) ? stamp : `${stamp ?? NO_COUNT} ${flag}`;
 }
 
-export function withHead(stamp: string | null, { pieces, pages }: RecordedHead): string {
-  const hasPages = pages.some((versions) => versions.length > 0);
-  const ofPages = hasPages ? ` ${PAGES}${formatSums(pages)}` : '';
-  return `${stamp ?? NO_COUNT} ${HEAD}${formatSums(pieces)}${ofPages}`;
+export function withHead(stamp: string | null, { pieces, sectors }: RecordedHead): string {
+  const hasSectors = sectors.some((ofPiece) => ofPiece.length > 0);
+  const ofSectors = hasSectors ? ` ${SECTORS}${sectors.map(formatSums).join(';')}` : '';
+  return `${stamp ?? NO_COUNT} ${HEAD}${formatSums(pieces)}${ofSectors}`;
 }
 
 function formatSums(parts: readonly Versions[]): string {
@@ -94,23 +103,28 @@ function formatSums(parts: readonly Versions[]): string {
 
 /** The record of a disk that was flushed before it was read. */
 export function flushedHead({ pieces }: HeadSums): RecordedHead {
-  return { pieces: pieces.map((sum) => (sum === null ? [] : [sum])), pages: [] };
+  return { pieces: pieces.map((sum) => (sum === null ? [] : [sum])), sectors: [] };
 }
 
 /** `torn`: it had unflushed writes, and is none of its versions. */
 type PartMatch = 'same' | 'other' | 'torn';
 
-/** For each piece and page that both know. */
+/** For each piece and sector that both know. */
 function compareParts(stamp: string | null, found: HeadSums | undefined): PartMatch[] {
-  const { head } = parseStamp(stamp);
-  return (['pieces', 'pages'] as const).flatMap((kind) =>
-    head[kind].flatMap((versions, part) => {
-      const sum = found?.[kind][part] ?? null;
-      if (versions.length === 0 || sum === null) return [];
-      if (versions.includes(sum >>> 0)) return 'same';
-      return versions.length > 1 ? 'torn' : 'other';
-    }),
-  );
+  const { pieces, sectors } = parseStamp(stamp).head;
+  return [
+    ...compareSums(pieces, found?.pieces),
+    ...sectors.flatMap((ofPiece, piece) => compareSums(ofPiece, found?.sectors[piece])),
+  ];
+}
+
+function compareSums(recorded: readonly Versions[], found: Sums | undefined): PartMatch[] {
+  return recorded.flatMap((versions, part) => {
+    const sum = found?.[part] ?? null;
+    if (versions.length === 0 || sum === null) return [];
+    if (versions.includes(sum >>> 0)) return 'same';
+    return versions.length > 1 ? 'torn' : 'other';
+  });
 }
 
 export function compareHeads(

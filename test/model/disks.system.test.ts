@@ -82,6 +82,12 @@ test.each(
     'a served disk without a serial number returns by itself after a long absence':
       'nameless-served 2; unplug b; sleep 720; mend 0',
     'a served disk without a serial number returns by itself to the next daemon': `nameless-served 2; unplug a; crash; ${ACTIVATE}; mend 0`,
+    'a served disk without a serial number is recognized after it has left during its repair':
+      'nameless-served 2; sleep 3; sleep 3; sleep 3; unplug b slowly; sleep 3; sleep 720; plug b; ' +
+      'sleep 1; unplug a slowly; read 0+128k; unplug b; deactivate m; mend 0',
+    'with etcd, a visit is noticed beside a sector whose write has waited for the disk':
+      'etcd 2; sleep 8; sleep 3; unplug a; unplug b; write 4608+512; sleep 3; write 80k+8k; ' +
+      'visit b 4k+4k; plug a; plug b; sleep 1; mend 0',
     'the advice works for a served disk without a serial number that was visited, and then away for long':
       'nameless-served 2; unplug b; write 4k+8k; sleep 8; visit b 0+4k; restart a b; ' +
       `${ACTIVATE}; unplug b; sleep 720; mend 0`,

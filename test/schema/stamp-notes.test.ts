@@ -10,12 +10,12 @@ import {
   withHead,
 } from '../../src/schema/stamp-notes.ts';
 
-const head = (...pieces: (number | null)[]) => ({ pieces, pages: [] });
+const head = (...pieces: (number | null)[]) => ({ pieces, sectors: [] });
 
-test('a page that had unflushed writes may have any of its versions, and another one is a doubt', () => {
-  const stamp = withHead(null, { pieces: [[]], pages: [[1, 2], [3]] });
-  const judge = (...pages: number[]) => {
-    const found = { pieces: [0], pages };
+test('a sector that had unflushed writes may have any of its versions, and another one is a doubt', () => {
+  const stamp = withHead(null, { pieces: [[7], []], sectors: [[], [[1, 2], [3]]] });
+  const judge = (...sectors: number[]) => {
+    const found = { pieces: [7, 0], sectors: [[8, 8], sectors] };
     return [compareHeads(stamp, found), isHeadInDoubt(stamp, found)];
   };
   expect(judge(1, 3)).toEqual(['same', false]);

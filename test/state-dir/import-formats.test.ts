@@ -60,7 +60,7 @@ test('a state file of version 9 has the checksums of the start of a disk that is
   const [{ stamp }] = readStateFile({ stateDir: away }, definition).value.legs;
   const filledWith = (byte) => ({
     pieces: [sumOf(new Uint8Array(HEAD_PIECE_BYTES).fill(byte))],
-    pages: [],
+    sectors: [],
   });
   expect(compareHeads(stamp, filledWith(1))).toBe('same');
   expect(compareHeads(stamp, filledWith(0))).toBe('other');
