@@ -65,6 +65,9 @@ test.each(
       'sata 2 --checksums; deactivate m; unplug a; visit a 4k+4k; unplug b; visit b 4k+4k; mend 0',
     'a served disk that was given up, and returns in doubt, is compared when it is online again':
       'served 2; sleep 3; unplug b; sleep 2; write 80k+8k; plug b; unplug a; sleep 720; mend 0',
+    'a comparison is repeated if a served disk has left while it ran':
+      'nameless-served 2; write 96k+8k; unplug b none; unplug a; sleep 8; restart a b; ' +
+      `${ACTIVATE}; unplug a; plug a; sleep 16; mend 0`,
     'the status names a disk that needs its owner, although a change of the table waits for it':
       'bare-usb 2; write 20k+4k; unplug a; sleep 0.5; sleep 3; plug a; unplug b slowly; sleep 2; mend 1',
     'the return of a disk is planned again if another one was renamed while it waited':

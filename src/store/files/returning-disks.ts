@@ -36,11 +36,13 @@ import { ReturnPauses } from '../../legs/identity/return-pauses.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { deviceRequests, returnsByItself } from '../../legs/open-legs.ts';
 import { withServedUse } from '../../legs/server/served-records.ts';
+import { hasComparedAll } from '../../schema/check-report.ts';
 import type { LegDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord } from '../../schema/recorded-state.ts';
 import { hasFlag, withFlag } from '../../schema/stamp-notes.ts';
 import type { EngineView } from '../../schema/status/engine-counters.ts';
+import type { EngineSnapshot } from '../../status/observation.ts';
 import type { ActiveChanges } from './change-active.ts';
 import {
   hasSource,
@@ -81,11 +83,11 @@ export class ReturningDisks {
   readonly #files: StateAndLabels;
   readonly #host: StoreHost;
   readonly #changes: ActiveChanges;
-  /** The keys of this map and the next are the uuids of legs, because indices and paths change. */
+  /** The keys of these maps are the uuids of legs, because indices and paths change. */
   readonly #absences = new Map<string, Absence>();
   readonly #pauses = new Map<string, ReturnPauses>();
-  /** The legs whose servers were admitted in doubt, and which are not online yet. */
-  readonly #admitted = new Set<string>();
+  /** How often each remote leg had reconnected when it was last seen online. */
+  readonly #reconnects = new Map<string, number>();
   /** Stands for the table that the engine had when a device or a name last changed. */
   #outdatedView: EngineView | null = null;
 
@@ -254,7 +256,7 @@ export class ReturningDisks {
     const leg = this.#find(uuid);
     if (leg === null || table.view !== this.#files.table.view) return;
     const { unadmitted, isOffline } = snapshot.legs[leg.index] ?? {};
-    if (!isOffline && this.#admitted.delete(uuid)) await this.#repeatComparison();
+    if (this.#noteReconnect(uuid, snapshot.legs[leg.index])) await this.#repeatComparison(snapshot);
     if (!unadmitted) return;
     if (hasSource(table, snapshot, leg.index)) {
       if (isOffline) await this.#takeBack(uuid, leg.place.path);
@@ -266,13 +268,23 @@ export class ReturningDisks {
     await this.#recordDoubt(leg.index);
     await this.#changeRecord(uuid, { absence, isWitness: undefined });
     await this.#host.admitServer(leg.device.fd, unadmitted);
-    if (isOffline) this.#admitted.add(uuid);
   }
 
-  /** The comparison has begun before the leg was online, and has passed over regions meanwhile. */
-  async #repeatComparison(): Promise<void> {
+  /** True once for each time that the leg is online on a new connection. */
+  #noteReconnect(uuid: string, leg: EngineSnapshot['legs'][number] | undefined): boolean {
+    if (!leg?.connection || leg.isOffline) return false;
+    const before = this.#reconnects.get(uuid) ?? 0;
+    this.#reconnects.set(uuid, leg.connection.reconnects);
+    return leg.connection.reconnects > before;
+  }
+
+  /**
+   * A comparison passes over regions while a leg is offline. The next table takes it up again, but a
+   * remote leg returns without one.
+   */
+  async #repeatComparison({ check, legs }: EngineSnapshot): Promise<void> {
     const { view } = this.#files.table;
-    if (!view.differing.includes(UNCOMPARED)) return;
+    if (hasComparedAll(check.tally, legs.length) || !view.differing.includes(UNCOMPARED)) return;
     await this.#host.awaitComparison((region) => view.differing[region] === UNCOMPARED);
     this.#outdatedView = this.#files.table.view;
   }
