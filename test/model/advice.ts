@@ -7,8 +7,8 @@ import { ACTIVATE, formatRange, Violation } from './steps.ts';
 /** Words that ask for work on a disk. */
 const HARDWARE =
   /\b(restore|put it back|free space|connect it|bring back|responds|returns|leg clear)\b|check the disk/;
-/** Commands that give up on a disk. */
-const WITHOUT_HARDWARE = / (NEW|--from|--source|skip|remove)\b/;
+/** Ways that give up on a disk, or go on without it. */
+const WITHOUT_HARDWARE = / (NEW|--from|--source|skip|remove)\b|^to continue with /;
 /** Ways for other cases than those of the model, and commands that may only show something. */
 const NO_WAY = / (PLACE|--list|--dry-run|--read-only)\b|^to compare them: /;
 

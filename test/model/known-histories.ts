@@ -118,4 +118,5 @@ export const KNOWN_HISTORIES = {
   'bytes that a failing leg may have are not called lost when recovery is resumed': `${SUMMED}; ${ACTIVATE}; leave a; damage b 4k+40k; check m; read 0+48k; recovery resume m`,
   'data is not called lost when a read is the first to fail on a leg that is gone': `create m a b --size 48k --region-size 8k; unreadable b 32k+4k; check m; ${ACTIVATE}; leave a; set m on.log-failed=true; return a; sleep 1; mend 0; read 32k+4k`,
   'no repair is advised for the damage of an offline leg that is being replaced': `create m a b --size 48k --region-size 8k --checksums; leg fail m b; ${ACTIVATE}; write 44k+4k | crash 12; damage b 0+44k; check m; mend 1`,
+  'the advice to continue with an offline leg works while the primary stays away': `${TWO}; ${ACTIVATE}; leg add m c; lose-state; import m a c | yes; leg fail m a | yes; use c 44k+4k; leave c; advice 5`,
 } as const;
