@@ -75,6 +75,11 @@ export class RegionGeometry {
     return { offset: this.startOf(region), length: this.lengthOf(region) };
   }
 
+  /** True if `region` has bytes that it lacked in `before`: it was added or extended. */
+  hasGrown(region: RegionIndex, before: RegionGeometry): boolean {
+    return !before.contains(region) || this.lengthOf(region) > before.lengthOf(region);
+  }
+
   contains(region: number): region is RegionIndex {
     return Number.isInteger(region) && region >= 0 && region < this.regionCount;
   }

@@ -142,7 +142,7 @@ export function planLogGrowth(
     throw new MirrorError('LOG_TOO_SMALL', message, facts, 'use a larger device for the log');
   }
   const last = regionIndex(current.regionCount - 1);
-  const isExtended = larger.contains(last) && larger.lengthOf(last) !== current.lengthOf(last);
+  const isExtended = larger.contains(last) && larger.hasGrown(last, current);
   if (sizeBytes >= bytes && !isExtended) return null;
   return { bytes, regionCount: current.regionCount, extendedRegion: isExtended ? last : null };
 }

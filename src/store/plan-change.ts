@@ -341,10 +341,8 @@ export function estimateFromMap(
   let copyBytes = 0;
   for (let number = 0; number < geometry.regionCount; number += 1) {
     const region = number as RegionIndex;
-    const hasSameLength =
-      current.contains(region) && current.lengthOf(region) === geometry.lengthOf(region);
     const isOutOfSync = ((missing[region] ?? 0) & remainingLegs) !== 0;
-    if (addedLeg === undefined && hasSameLength && !isOutOfSync) continue;
+    if (addedLeg === undefined && !geometry.hasGrown(region, current) && !isOutOfSync) continue;
     copyRegions += 1;
     copyBytes += geometry.lengthOf(region);
   }

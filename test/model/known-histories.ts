@@ -119,4 +119,6 @@ export const KNOWN_HISTORIES = {
   'data is not called lost when a read is the first to fail on a leg that is gone': `create m a b --size 48k --region-size 8k; unreadable b 32k+4k; check m; ${ACTIVATE}; leave a; set m on.log-failed=true; return a; sleep 1; mend 0; read 32k+4k`,
   'no repair is advised for the damage of an offline leg that is being replaced': `create m a b --size 48k --region-size 8k --checksums; leg fail m b; ${ACTIVATE}; write 44k+4k | crash 12; damage b 0+44k; check m; mend 1`,
   'the advice to continue with an offline leg works while the primary stays away': `${TWO}; ${ACTIVATE}; leg add m c; lose-state; import m a c | yes; leg fail m a | yes; use c 44k+4k; leave c; advice 5`,
+  'a mirror that shrinks keeps the versions in the region that it cuts': `create m a b --size 48k --region-size 8k; damage a 32k+4k; lose-state; import m b a; ${ACTIVATE}; resize m 36k | yes; sleep 2; mend 0`,
+  'a mirror that grows keeps the versions in the region that it extends': `create m a b --size 44k --region-size 8k; damage a 40k+4k; lose-state; import m b a; ${ACTIVATE}; resize m 56k --grow-legs; sleep 2; mend 0`,
 } as const;

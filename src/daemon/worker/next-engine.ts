@@ -85,10 +85,11 @@ export function createNextEngine(
 
 /**
  * An added leg is behind everywhere. In added and extended regions only the primary is in sync, but the
- * other legs have missed no write to the new bytes.
+ * other legs have missed no write to the new bytes. As in an activation, they stay in sync in a mismatch
+ * that nothing has decided, because a copy would decide what is left to the administrator.
  */
 function nextSyncMap(
-  { syncMap: previous, geometry: previousGeometry }: Engine['state'],
+  { syncMap: previous, geometry: previousGeometry, trust }: Engine['state'],
   geometry: RegionGeometry,
   { definition, known }: TableLoad,
   view: EngineView,
@@ -97,13 +98,13 @@ function nextSyncMap(
   const syncMap = new SyncMap(geometry.regionCount, known.length, view.missing);
   const others = without(syncMap.allLegs, maskOf(definition.source));
   const added = without(syncMap.allLegs, translate(previous.allLegs));
+  const isUndecided = (region: RegionIndex): boolean =>
+    previousGeometry.contains(region) &&
+    trust.mismatches.has(region) &&
+    trust.damage.doubtedIn(previousGeometry.rangeOf(region)) === NO_LEGS;
   for (let region = 0 as RegionIndex; region < geometry.regionCount; region++) {
-    const hasSameLength =
-      previousGeometry.contains(region) &&
-      previousGeometry.lengthOf(region) === geometry.lengthOf(region);
-    const outOfSync = hasSameLength
-      ? union(translate(previous.outOfSyncLegs(region)), added)
-      : others;
+    const isCopied = geometry.hasGrown(region, previousGeometry) && !isUndecided(region);
+    const outOfSync = isCopied ? others : union(translate(previous.outOfSyncLegs(region)), added);
     if (outOfSync !== NO_LEGS)
       syncMap.set(region, outOfSync, translate(previous.currentLegs(region)));
   }
