@@ -29,7 +29,7 @@ import { WriteSums } from './checksums/write-sums.ts';
 import type { Effect, PersistentState } from './effect.ts';
 import { FreeSpace } from './free-space/free-space.ts';
 import { TrimPath } from './free-space/trim-path.ts';
-import type { AdminRequest, BytesRequest, Input, LegChange, RequestId } from './input.ts';
+import type { AdminRequest, BytesRequest, Input, LegChange } from './input.ts';
 import { has, type LegMask, legsOf, maskOfLegs, NO_LEGS, without } from './leg-mask.ts';
 import type { RegionNews } from './log/dirty-log.ts';
 import { LogPath } from './log/log-path.ts';
@@ -51,7 +51,7 @@ import { SalvagePath } from './repair/salvage-path.ts';
 import { SettlePath } from './repair/settle-path.ts';
 import { Surveys } from './repair/surveys.ts';
 import { StateWriter } from './state-writer.ts';
-import { FlushPath } from './write/flush-path.ts';
+import { type FlushOutcome, FlushPath } from './write/flush-path.ts';
 import { WritePath } from './write/write-path.ts';
 import type { LegWrite } from './write/write-request.ts';
 
@@ -225,7 +225,7 @@ export class Engine {
       case 'flush':
         this.#recordClientRequest();
         this.#freeSpace.noteFlush();
-        this.#flush(input.request);
+        this.#flush(input);
         break;
       case 'free':
         this.#freeSpace.free(input);
@@ -494,17 +494,19 @@ export class Engine {
     }
   }
 
-  #flush(request: RequestId): void {
+  #flush({ request, isInternal }: Extract<Input, { kind: 'flush' }>): void {
     this.state.requestsInFlight += 1;
     const reply = (isRecorded: boolean) => {
       this.state.requestsInFlight -= 1;
       const isDurable = isRecorded && !this.state.members.hasLostPrimary;
       this.state.emit({ kind: 'reply', request, outcome: isDurable ? 'ok' : 'ioError' });
     };
-    this.#flushes.flushForClient((outcome) => {
+    const ended = (outcome: FlushOutcome): void => {
       if (outcome === 'failed') reply(false);
       else this.#stateWriter.whenWritten(reply);
-    });
+    };
+    if (isInternal) this.#flushes.flush(ended);
+    else this.#flushes.flushForClient(ended);
   }
 
   #processQueues(): void {

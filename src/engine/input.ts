@@ -88,7 +88,12 @@ export type Input =
   | { readonly kind: 'endTrims' }
   | StatusInput
   | { readonly kind: 'legMapped'; readonly operation: OperationId; readonly runs: HoleRuns }
-  | { readonly kind: 'flush'; readonly request: RequestId }
+  /** `isInternal`: no client gets the reply. */
+  | {
+      readonly kind: 'flush';
+      readonly request: RequestId;
+      readonly isInternal?: boolean | undefined;
+    }
   | {
       readonly kind: 'legOperationEnded';
       readonly operation: OperationId;

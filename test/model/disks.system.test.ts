@@ -61,6 +61,11 @@ test.each(
     'checksums refuse the foreign write on the only disk, until the other one returns':
       'sata 2 --checksums; unplug a; unplug b; sleep 720; visit b 124k+4k; plug b; sleep 4; ' +
       'read 0+128k; read 0+124k; mend 0',
+    'further reads of the foreign write on the only disk fail, too':
+      'sata 2 --checksums; unplug b; unplug a; sleep 720; visit a 104k+4k; plug a; sleep 4; ' +
+      'read 0+128k; read 0+128k; mend 0',
+    'a repair does not take the error that tells the client of its lost write':
+      'sata 2; write 68k+8k; unplug a; unplug b; sleep 720; visit b 100k+4k; mend 1',
     'disks that another computer has changed alike serve, although their data is not called safe':
       'sata 2 --checksums; deactivate m; unplug a; visit a 4k+4k; unplug b; visit b 4k+4k; mend 0',
     'a served disk that was given up, and returns in doubt, is compared when it is online again':

@@ -396,7 +396,8 @@ class EngineWorker {
   #flush(): Promise<void> {
     return new Promise((resolve) => {
       const request = { verb: 'flush', offset: 0, length: 0, ...REQUEST_DEFAULTS } as const;
-      this.#export.submit({ ...request, abandonBuffers: () => {}, done: () => resolve() });
+      const done = (): void => resolve();
+      this.#export.submit({ ...request, isInternal: true, abandonBuffers: () => {}, done });
     });
   }
 

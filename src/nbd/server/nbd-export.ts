@@ -35,6 +35,8 @@ export interface BlockRequest {
   readonly fastOnly: boolean;
   /** Discard: the client does not rely on zeroes afterwards (`ADVISORY_TRIM`). */
   readonly isAdvisory?: boolean;
+  /** Flush: no client gets its result, so the report of lost writes is left to the next one. */
+  readonly isInternal?: boolean;
   /**
    * Called when a device may still access the buffers after the request has ended: they are never
    * reused. A read gets new buffers with the same content.

@@ -37,7 +37,11 @@ export function findServing({ status, bay }: Moment): Member[] {
 /** Checksums refuse what another computer has written, and the disks with the right bytes are away. */
 export function lacksRightCopy(moment: Moment, range: ByteRange): boolean {
   const { status, bay } = moment;
-  const serving = findServing(moment);
+  // Once a read has found such bytes, the status no longer calls the data of their disk complete.
+  const serving = bay.members.filter(({ label }, index) => {
+    const leg = status.legs[index];
+    return leg !== undefined && isOnline(leg) && leg.outOfSyncRegions === 0 && bay.isHeld(label);
+  });
   if (status.checksums === null || serving.length === 0) return false;
   if (serving.length === bay.members.length) return false;
   for (let at = range.offset; at < endOf(range); at += SECTOR) {
