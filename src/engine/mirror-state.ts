@@ -196,9 +196,10 @@ export class MirrorState {
    */
   noteCopy(targets: LegMask, inSync: LegMask): void {
     const { mismatches } = this.trust;
-    const added = without(targets, mismatches.copiedLegs);
+    const added = without(targets, mismatches.reportedLegs);
     if (added === NO_LEGS || !hasSeveral(inSync)) return;
     mismatches.copiedLegs = union(mismatches.copiedLegs, added);
+    mismatches.reportedLegs = union(mismatches.reportedLegs, added);
     this.emit({ kind: 'event', event: { event: 'legsCopied', legs: legsOf(added) } });
   }
 
@@ -209,6 +210,7 @@ export class MirrorState {
     this.trust.learn(news, this.legs.legsWithCacheLossSince(0));
     const after = this.syncMap.outOfSyncLegs(region);
     this.noteCopy(without(before, after), without(this.syncMap.allLegs, before));
+    this.trust.mismatches.endReports();
     // The node that has copied the region could read all of it.
     if (without(before, after) !== NO_LEGS) this.badBytes.forgetUnreadable(this.rangeOf(region));
     if (after !== before) this.regionHash.applyNews(region, after === NO_LEGS);

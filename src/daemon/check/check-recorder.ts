@@ -225,7 +225,9 @@ export class CheckRecorder {
     const completedAt = isComplete(report)
       ? updatedAt
       : this.#report && lastCompleteAt(this.#report);
-    const copies = isComplete(report) ? undefined : report.copies;
+    // A leg may have caught up after the end of the check.
+    const hasJustEnded = isComplete(report) && this.#report?.state !== 'finished';
+    const copies = hasJustEnded ? undefined : report.copies;
     this.#report = { ...report, updatedAt, copies, ...(completedAt !== null && { completedAt }) };
     return this.#report;
   }

@@ -329,7 +329,10 @@ export class CheckPath {
     if (event === 'checkFinished' && isComplete) this.#state.damage.restartCounts();
     const { mismatches } = this.#state.trust;
     // From here on the report knows whether these legs have a vote.
-    if (event === 'checkFinished') mismatches.copiedLegs = NO_LEGS;
+    if (event === 'checkFinished') {
+      mismatches.copiedLegs = NO_LEGS;
+      mismatches.reportedLegs = NO_LEGS;
+    }
     const trusted = this.#request?.repairFrom ?? null;
     if (event === 'checkFinished' && trusted !== null) this.#state.damage.acceptErrors(trusted);
     this.#emit(event);

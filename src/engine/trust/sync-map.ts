@@ -301,6 +301,8 @@ export class Mismatches {
   nonVoters = NO_LEGS;
   /** The legs that have become such a copy since the last check has ended. The next request may not list them yet. */
   copiedLegs = NO_LEGS;
+  /** The legs whose present recovery was reported. Another machine may give them a vote before their next one. */
+  reportedLegs = NO_LEGS;
   /** Lets a shared log store the set. */
   onChange: (region: RegionIndex, differs: boolean) => void = () => {};
   onVersionsChange: (region: RegionIndex) => void = () => {};
@@ -376,6 +378,11 @@ export class Mismatches {
     this.#flags[region] = 0;
     this.#versions.delete(region);
     this.onChange(region, false);
+  }
+
+  /** Call it after a leg got a region. */
+  endReports(): void {
+    this.reportedLegs = intersection(this.reportedLegs, this.#map.incompleteLegs);
   }
 
   /** Call it after a leg went out of sync in `region`. The mismatch ends if only one leg is still in sync. */

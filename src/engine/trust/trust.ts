@@ -304,6 +304,7 @@ export class Trust {
   recover(region: RegionIndex, legs: LegMask): void {
     this.expectFlush(intersection(legs, this.#map.behindLegs(region)));
     this.#apply(region, legs, 'recovers');
+    this.#mismatches.endReports();
     this.#damage.remove(this.#geometry.rangeOf(region), legs);
     this.#differsInFreeSpace &&= this.#map.incompleteLegs !== NO_LEGS;
   }

@@ -1,6 +1,6 @@
 /** With a log in etcd, no machine destroys the last right copy: votes, bad sectors and spares. */
 import path from 'node:path';
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { all, key } from '../../../../src/cluster/rules/transaction.ts';
 import type { NbdClient } from '../../../../src/nbd/client/nbd-client.ts';
 import { NO_DAMAGE } from '../../../../src/schema/damage-record.ts';
@@ -238,23 +238,51 @@ for (const how of ['added', 'exchanged in place'] as const) {
   });
 }
 
-test('a leg that has caught up has no vote on a machine that has not seen the copy', async () => {
-  const { legs, first, second } = await createMirror(3);
-  const client = await first.serve();
-  overwrite(legs[0].file, AT, blockOf(WRONG));
-  await first.do('leg', 'fail', 'm', '2');
-  await client.write(NEARBY, blockOf(NEW));
-  await client.close();
-  // A change of the table would resync a region that is still marked on all legs.
-  await poll(() => commit({ reads: [all('mark/')] }).entries).toEqual([]);
-  await first.do('leg', 'clear', 'm', '2');
-  await poll(() => valueOn(legs[2])).toBe(WRONG);
-  await first.inSync();
-  await first.do('deactivate', 'm');
-  await second.activate();
-  await second.run('check', 'm', '--repair', '--yes');
-  expect((await second.status()).check?.state).toBe('finished');
-  expect(legs.map(valueOn)).toEqual([WRONG, RIGHT, WRONG]);
+describe('a leg that has caught up', () => {
+  /** The last leg misses a write of `value` near the damaged block, and then gets its region. */
+  async function catchUp(machine: ModelMirror, legs: readonly ModelLeg[], value: number) {
+    const [, , late] = legs;
+    await late.kill('SIGTERM');
+    const client = await machine.connect();
+    await client.write(NEARBY, blockOf(value));
+    await client.close();
+    await late.start();
+    await poll(() => fs.readFileSync(late.file)[NEARBY]).toBe(value);
+    await machine.inSync();
+  }
+
+  async function expectNoVote(machine: ModelMirror, legs: readonly ModelLeg[]) {
+    await machine.activate();
+    await machine.run('check', 'm', '--repair', '--yes');
+    expect((await machine.status()).check?.state).toBe('finished');
+    expect(legs.map(valueOn)).toEqual([WRONG, RIGHT, WRONG]);
+  }
+
+  test.each(['a failover', 'a conversion'])('has no vote elsewhere after %s', async (what) => {
+    const { legs, first, second } = await createMirror(3);
+    await first.activate();
+    overwrite(legs[0].file, AT, blockOf(WRONG));
+    await catchUp(first, legs, NEW);
+    await first.do('deactivate', 'm');
+    if (what === 'a conversion') {
+      for (const leg of legs) await leg.kill('SIGTERM');
+      await second.do('convert', 'm', ...legs.map(({ file }) => file), '--log', 'disk', '--yes');
+    }
+    await expectNoVote(second, legs);
+  });
+
+  test('again loses the vote that the check of another machine has given it', async () => {
+    const { legs, first, second } = await createMirror(3);
+    await first.activate('--shared');
+    await catchUp(first, legs, NEW);
+    await second.activate('--shared');
+    await second.do('check', 'm');
+    await second.do('deactivate', 'm');
+    overwrite(legs[0].file, AT, blockOf(WRONG));
+    await catchUp(first, legs, NEW + 1);
+    await first.do('deactivate', 'm');
+    await expectNoVote(second, legs);
+  });
 });
 
 test('a complete check gives a new leg its vote on all machines', async () => {

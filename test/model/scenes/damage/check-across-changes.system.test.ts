@@ -195,6 +195,18 @@ test.each(['active', 'inactive', 'restarted'])(
   },
 );
 
+test('a leg that has caught up still helps to outvote a damaged primary after a crash', async () => {
+  const mirror = await activeMirror(3);
+  await catchUp(mirror, 8 * KIB);
+  overwrite(mirror.legs[0] ?? '', MIB, Uint8Array.of(1));
+  const client = await mirror.connect();
+  await client.write(MIB + 8 * KIB, Buffer.alloc(4 * KIB, 2));
+  await mirror.kill();
+  await mirror.activate();
+  await mirror.inSync();
+  expect(mirror.legs.map((leg) => fs.readFileSync(leg)[MIB])).toEqual([0, 0, 0]);
+});
+
 test('a leg that catches up during a check has no vote in the rest of it', async () => {
   const mirror = await activeMirror(3);
   const [primary = '', , right = ''] = mirror.legs;
