@@ -13,6 +13,7 @@ import {
   fs,
   KIB,
   overwrite,
+  pass,
   poll,
   scratchDirectory,
 } from '../support/stage.ts';
@@ -35,11 +36,11 @@ function serveLeg(): Promise<ModelLeg> {
   return new ModelLeg(file, ['--log', ETCD]).start();
 }
 
-async function createMirror(legCount: number) {
+async function createMirror(legCount: number, ...more: string[]) {
   const legs = await Promise.all(Array.from({ length: legCount }, serveLeg));
   const machine = (): ModelMirror => new ModelMirror(scratchDirectory(), []);
   const [first, second] = [machine(), machine()];
-  const flags = ['--log', ETCD, '--region-size', '64k', '--nosync', '--yes'];
+  const flags = ['--log', ETCD, '--region-size', '64k', '--nosync', '--yes', ...more];
   await first.do('create', 'm', ...legs.map((leg) => leg.uri), ...flags);
   await second.do('import', 'm', ETCD);
   return { legs, first, second };
@@ -294,6 +295,23 @@ test('a complete check gives a new leg its vote on all machines', async () => {
   await first.do('deactivate', 'm');
   await second.activate();
   await outvotePrimary(second, legs);
+});
+
+test.each([
+  ['active', '256k'],
+  ['inactive', '256k'],
+  ['inactive', '144k'],
+])('a mismatch in the last region outlasts a resize of an %s mirror to %s', async (state, size) => {
+  const { legs, first } = await createMirror(2, '--size', '160k');
+  await first.activate();
+  overwrite(legs[0].file, AT, blockOf(WRONG));
+  await first.run('check', 'm');
+  if (state === 'inactive') await first.do('deactivate', 'm');
+  await first.do('resize', 'm', size, '--yes');
+  if (state === 'inactive') await first.activate();
+  await pass(20_000);
+  expect((await first.status()).health).toBe('degraded');
+  expect(legs.map(valueOn)).toEqual([WRONG, RIGHT]);
 });
 
 test('a mismatch outlasts a failover, and a leg that then misses a write is held until it is cleared', async () => {
