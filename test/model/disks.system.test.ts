@@ -107,6 +107,8 @@ test.each(
     'after a repair, clients read the untouched disk where a crash has left the checksums undecided':
       `sata 2; suspend 30 a 4k+4k; write 4k+8k; restart a b; ${ACTIVATE}; check m --repair --yes; ` +
       `${ACTIVATE}; read 0+128k; mend 0`,
+    'the advice ends a mismatch that a crash has left beside the visit of a disk':
+      'sata 2; suspend 30 a 4k+4k; write 80k+8k; restart a b; mend 0',
     'the advice names no leg of which it is unknown which disk it is':
       'bare-usb 2 --no-checksums; unplug b; sleep 3; visit b 4k+4k; unplug a; swap b a; mend 1',
   }),

@@ -46,6 +46,8 @@ export class Bay {
   members: readonly Member[];
   /** Another computer has written the same sector of two disks. */
   wereChangedAlike = false;
+  /** The owner has agreed to overwrite what another computer has written, and the mirror was not ok since. */
+  isVisitGivenUp = false;
   readonly layout: Layout;
   readonly #machine: Machine;
   readonly #session: Session;

@@ -123,12 +123,17 @@ function refuseLateReturn(moment: Moment, member: Member, index: number): void {
   const isHeld = moment.mayHold && status.problems.includes('leg-held');
   if (!hasSource || !isUsable(bay, member) || isHeld) return;
   // It is in use, but is not complete while the legs differ.
-  if (isOnline(leg) && bay.members.some((one) => one.strayed !== null || isStillForeign(bay, one)))
-    return;
+  if (isOnline(leg) && mayDifferByVisit(moment)) return;
   const sinceMs = Math.max(...bay.members.map(({ changedAtMs }) => changedAtMs));
   const pauseMs = Math.min(PAUSE_MS_MAX, RETURN_MS * (2 ** Math.max(0, absences - 1) - 1));
   if (nowMs < sinceMs + RETURN_MS + pauseMs || findServing(moment).includes(member)) return;
   throw new Violation('wait', `${label} is plugged in, but not in use: ${status.attention.status}`);
+}
+
+/** After a crash, the mirror cannot tell an interrupted write from a further write of the visit. */
+function mayDifferByVisit({ status, bay, mayHold }: Moment): boolean {
+  if (bay.isVisitGivenUp && mayHold && status.mismatchedRegions) return true;
+  return bay.members.some((one) => one.strayed !== null || isStillForeign(bay, one));
 }
 
 /** The owner has given a visit up, but the command has left it as a mismatch. */

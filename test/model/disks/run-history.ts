@@ -201,6 +201,7 @@ export class Run {
   #noteDoubts(status: MirrorStatus, serving: readonly Member[]): void {
     const isDisputed = status.uncomparedRegions > 0 || Boolean(status.mismatchedRegions);
     this.#mayHold ||= isDisputed && serving.length < status.legs.length;
+    this.#bay.isVisitGivenUp &&= status.health !== 'ok';
     // The first disk that returns serves, although it is in doubt.
     if (serving.length === 0) for (const one of this.#needed) this.#admitForeign(one.strayed);
   }
@@ -437,7 +438,10 @@ export class Run {
   async #type(words: readonly string[], isConfirmed: boolean): Promise<string | null> {
     const agree = (): void => {
       const named = words[0] === 'leg' ? this.#bay.members[this.#legOf(words[3])] : undefined;
-      for (const member of named ? [named] : this.#bay.members) member.visited = null;
+      for (const member of named ? [named] : this.#bay.members) {
+        this.#bay.isVisitGivenUp ||= member.visited !== null;
+        member.visited = null;
+      }
     };
     if (words.includes('--yes')) agree();
     const command = this.#machine.start(words, (question) => {
