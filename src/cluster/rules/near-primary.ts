@@ -68,8 +68,10 @@ export class NearPrimary {
     if (!isMoved) return;
     tell({ kind: 'logMovedPrimary', leg: session.primary });
     yield null;
-    // The engine has refused, because the leg has failed during the transaction.
-    if (engine.persistentState.primary !== session.primary) yield* session.stop('primaryMoved');
+    if (engine.persistentState.primary === session.primary) return;
+    // The engine has refused, because the leg has failed during the transaction. So the log follows the engine,
+    // as after any failure of its primary. A new session would have to wait for the server of that leg.
+    if (!(yield* this.#state.write(engine.persistentState))) yield* session.stop('primaryMoved');
   }
 
   #nearerLegs(snapshot: Answer): LegMask {
