@@ -95,6 +95,8 @@ export class Ledger {
     const isOn = (sector: Sector, file: File): boolean => {
       const value = valueAt(file, sector.offset);
       if (isStrict && sector.right?.some((other) => other > value)) return false;
+      // Any version will do for bytes that were given up, but a blank disk has none.
+      if (isStrict && sector.right === null && value === 0) return false;
       return this.#isRight(sector, value) && !hasBadPage(file, sector.offset);
     };
     return this.#sectors

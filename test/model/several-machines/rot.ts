@@ -2,8 +2,10 @@
  * Rot on served legs: a sector gets another value, and no error or time shows it.
  *
  * docs/promises.md protects a block only while its server has a checksum for it. So rot begins only then,
- * and is taken back before a fault that costs that server its checksums.
+ * and is taken back before a fault that costs that server its checksums. Rot that the mirror has recorded
+ * stays, because the record protects the block from then on.
  */
+import { overlaps } from '../../../src/core/byte-ranges.ts';
 import { SERVER_WATCH_EVERY_MS } from '../../../src/core/time-limits.ts';
 import type { MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
 import { type File, PAGE, SECTOR, unitsIn } from '../machine/files.ts';
@@ -44,11 +46,13 @@ export class Rot {
     return true;
   }
 
-  loseSums(disks: readonly Disk[]): void {
+  loseSums(disks: readonly Disk[], { legs }: MirrorStatus): void {
     for (const disk of disks) {
       const file = this.#site.fileOf(disk);
+      const recorded = legs.find(({ path }) => this.#site.diskAt(path) === disk)?.damage?.wrong;
       this.#lostSumsAtMs.set(disk, this.#site.nowMs);
       for (const [offset, value] of this.#replaced.get(disk) ?? []) {
+        if (overlaps(recorded ?? [], { offset, length: SECTOR })) continue;
         restore(file.bytes, offset, value);
         restore(file.durable.get(Math.floor(offset / PAGE)), offset % PAGE, value);
       }

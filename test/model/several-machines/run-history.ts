@@ -117,7 +117,7 @@ export class MachinesRun {
 
   readonly #onDisk: Record<string, (disk: Disk, argument: string) => unknown> = {
     die: (disk, how) => {
-      this.#rot.loseSums([disk]);
+      this.#rot.loseSums([disk], this.status);
       if (!this.truth.isDead(disk)) this.site.fileOf(disk).die(how !== 'cold');
       this.truth.disturb([disk], DELAY_MS.deadDisk);
     },
@@ -143,7 +143,7 @@ export class MachinesRun {
     },
     kill: (disk) => {
       if (!this.site.hasServer(disk)) return;
-      this.#rot.loseSums([disk]);
+      this.#rot.loseSums([disk], this.status);
       this.truth.disturb([disk], this.#silenceMs);
       this.site.stopServer(disk, 'SIGKILL');
     },
@@ -158,8 +158,7 @@ export class MachinesRun {
     load: (seconds) => this.#load(Number(seconds) * 1000),
     kill: (host) => {
       this.site.stopDaemon(host, 'SIGKILL');
-      if (this.truth.hasUnnoticedRestart) this.truth.ledger.mayHaveLostUnflushed();
-      this.truth.disturb([], DELAY_MS.none);
+      this.truth.loseDaemon();
     },
     start: (host) => this.site.startDaemon(host),
     'power-cut': (host) => this.#switchOff(host),
@@ -192,7 +191,7 @@ export class MachinesRun {
     if (servingHost === null || (!isShared && host === servingHost)) {
       this.truth.ledger.mayHaveLostUnflushed();
     }
-    this.#rot.loseSums(this.#disksIn(host));
+    this.#rot.loseSums(this.#disksIn(host), this.status);
     this.site.switchOff(host);
     this.truth.loseCaches(this.#disksIn(host));
     this.truth.disturb(this.#disksIn(host), this.#silenceMs);
@@ -242,7 +241,7 @@ export class MachinesRun {
     await this.#administrator.mendMachines();
     await this.#endClient();
     await this.#administrator.convert();
-    this.#rot.loseSums(members);
+    this.#rot.loseSums(members, this.status);
   }
 
   async #observe(): Promise<void> {

@@ -30,6 +30,7 @@ export class Truth {
   #intact: ReadonlySet<Disk>;
   #delayMs: number = DELAY_MS.none;
   #hasCrashed = false;
+  #hasLostDaemon = false;
   /** The sectors that faults have left without a right copy. */
   #lacking: readonly number[] = [];
 
@@ -72,8 +73,10 @@ export class Truth {
     for (const disk of disks) this.#restarted.add(disk);
   }
 
-  get hasUnnoticedRestart(): boolean {
-    return this.#restarted.size > 0;
+  loseDaemon(): void {
+    this.#hasLostDaemon = true;
+    if (this.#restarted.size > 0) this.ledger.mayHaveLostUnflushed();
+    this.disturb([], DELAY_MS.none);
   }
 
   isDead(disk: Disk): boolean {
@@ -115,6 +118,9 @@ export class Truth {
   #refuseDoubt(status: MirrorStatus): void {
     const { verdict, health } = status;
     const { intact } = this;
+    // After a crash, only the held leg could tell a block that was written last from one that has rotted.
+    const awaitsLeg = this.#hasLostDaemon && status.problems.includes('leg-held');
+    if (awaitsLeg && verdict.safety === 'unknown') return;
     if (verdict.safety !== 'safe' || (verdict.copies ?? verdict.legs.length) < intact.length) {
       throw new Violation('alarm', `"${verdict.text}", but ${namesOf(intact)} had no fault`);
     }
