@@ -199,7 +199,7 @@ export class CheckPath {
     this.#begunEnd = request.next;
     this.#tally = before;
     if (repairFrom !== null && !this.#makePrimary(repairFrom)) {
-      this.#emit('checkRefused');
+      this.#refuse();
       return;
     }
     this.setThrottle(request.throttle);
@@ -210,7 +210,7 @@ export class CheckPath {
       this.#stateWriter.whenWritten((isDurable) => {
         if (this.#phase !== 'preparing' || this.#request !== request) return;
         if (isDurable) this.#run();
-        else this.stop();
+        else this.#refuse();
       });
     }
   }
@@ -321,6 +321,11 @@ export class CheckPath {
     this.#isLockingDue = true;
     if (log.traits.hasOtherWriters) this.#goesBackUntil = now + CHECK_AWAITS_MARKS_MS;
     this.#emit('checkStarted');
+  }
+
+  #refuse(): void {
+    this.#phase = 'none';
+    this.#emit('checkRefused');
   }
 
   #finish(event: 'checkFinished' | 'checkStopped'): void {

@@ -224,7 +224,10 @@ export class MirrorCheck {
 function requireFinished(name: string, report: CheckReport | null): CheckReport {
   if (report?.state === 'finished') return report;
   const where = report === null ? 'stopped' : `${report.state} at region ${report.next}`;
-  const hint = `to resume a paused check: mirrorctl check ${name} --resume`;
+  const hint =
+    report?.state === 'paused'
+      ? `to resume it: mirrorctl check ${name} --resume`
+      : `to see what the mirror needs: mirrorctl status ${name}`;
   throw new MirrorError('CHECK_UNFINISHED', `the check of ${name} was ${where}`, {}, hint);
 }
 

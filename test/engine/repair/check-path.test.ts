@@ -386,7 +386,7 @@ describe('a repair', () => {
     const mirror = checked({ end: 1, ...FROM_1 })
       .end('state', 'failed')
       .tick(100);
-    expect(mirror.effects().slice(2)).toEqual(['event checkStopped at 0: nothing']);
+    expect(mirror.effects().slice(2)).toEqual(['event checkRefused at 0: nothing']);
     expect(mirror.engine.check.phase).toBe('none');
   });
 
