@@ -135,7 +135,7 @@ export function optionsOfActivation(
   });
   syncMap.setOnline(without(syncMap.allLegs, maskOfLegs(missing)));
   const tentativeSums = sums?.findSummed(unsettled.ranges) ?? NO_BYTES;
-  const damage = addUnheard(holdDiffering(start, view, hasSums), start, tentativeSums);
+  const damage = addUnheard(keepDiffering(start, view, hasSums, tentative), start, tentativeSums);
   // A deactivation during the recovery has left the written blocks out of the tentative bytes.
   for (const range of withoutBytes([between(0, geometry.sizeBytes)], open))
     unsettled.addWritten(range);
@@ -267,16 +267,23 @@ function isUndecided(
   tentative: ByteRanges,
   hasSums: boolean,
 ): boolean {
-  // A check after the crash may have found the mismatch without the tentative sums that decide it.
-  if (start.definition.log.type === 'core' && overlaps(tentative, region)) return false;
-  return !isDecided(start.damage, region, hasSums);
+  return !awaitsSums(start, region, tentative) && !isDecided(start.damage, region, hasSums);
 }
 
-/** Intact ranges are coarse, so a leg can go out of sync in a region that differs, in which it has missed nothing. */
-function holdDiffering(
+/** A check after the crash may have found the mismatch without the tentative sums that decide it. */
+function awaitsSums(start: ActivationStart, region: ByteRange, tentative: ByteRanges): boolean {
+  return start.definition.log.type === 'core' && overlaps(tentative, region);
+}
+
+/**
+ * Intact ranges are coarse, so a leg can go out of sync in a region that differs, in which it has missed nothing.
+ * It is held there. Where tentative sums may yet decide, it is only unheard, and held if they do not.
+ */
+function keepDiffering(
   start: ActivationStart,
   { differing, missing }: RegionView,
   hasSums: boolean,
+  tentative: ByteRanges,
 ): LegDamage[] {
   const {
     definition: { legs, regionSizeBytes: unit, sizeBytes },
@@ -289,15 +296,19 @@ function holdDiffering(
   const withoutData = without(maskOfLegs(blank), maskOfLegs(absent));
   const damage = [...start.damage];
   if (isNamed) return damage;
-  const hold = (range: ByteRange): void => {
-    for (const leg of legsOf(without(others, withoutData)))
-      damage[leg] = withHeld(damage[leg] ?? NO_DAMAGE, range);
+  const keep = (range: ByteRange): void => {
+    for (const leg of legsOf(without(others, withoutData))) {
+      const record = damage[leg] ?? NO_DAMAGE;
+      damage[leg] = awaitsSums(start, range, tentative)
+        ? withUnheard(record, [range])
+        : withHeld(record, range);
+    }
   };
   for (const { first, count, value } of valueRuns(missing)) {
     if (value !== others) continue;
     for (const region of flaggedRegions(differing, first, first + count)) {
       const range = between(region * unit, Math.min((region + 1) * unit, sizeBytes));
-      if (!isDecided(start.damage, range, hasSums)) hold(range);
+      if (!isDecided(start.damage, range, hasSums)) keep(range);
     }
   }
   return damage;
