@@ -33,7 +33,7 @@ import {
   withUnreadable,
 } from '../../schema/damage-record.ts';
 import type { MirrorDefinition, SyncIntent } from '../../schema/definition.ts';
-import { describePartial, isPartial } from '../../schema/partial-leg.ts';
+import { isPartial } from '../../schema/partial-leg.ts';
 import {
   findResting,
   isUnfilled,
@@ -511,11 +511,9 @@ function chooseSource(input: PlanInput, legs: RecognizedLegs): LegIndex {
   const lack = isUnfilled(record)
     ? 'was never filled completely; copying from it would lose the data that it lacks'
     : `has missed writes since session ${missesSince}; copying from it would undo them`;
-  const mixture =
-    isSourcePartial(input, legs) && !isUnfilled(record) ? `; ${describePartial(path)}` : '';
   throw new MirrorError(
     'CONFIRMATION_NEEDED',
-    `leg ${path} ${lack}${mixture}`,
+    `leg ${path} ${lack}`,
     { leg: source, path, missesSince },
     [step('omit --source'), retry('to copy from it anyway', command`--yes`)],
   );
