@@ -45,11 +45,13 @@ export interface PersistentState {
   readonly differsInFreeSpace?: true | undefined;
   /** See `Trust.awaitsCheck`. */
   readonly awaitsCheck?: true | undefined;
+  /** The sums that this state relies on have found no room. All stored sums must be given up before it is written. */
+  readonly endsSums?: true;
 }
 
 export type CheckEvent =
   | 'checkStarted'
-  /** The leg to repair from is not in sync in every region, so the check did not start. */
+  /** The leg to repair from is not in sync in every region, or cannot be recorded as the primary. */
   | 'checkRefused'
   | 'checkStopped'
   | 'checkFinished';

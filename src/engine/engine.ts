@@ -318,7 +318,7 @@ export class Engine {
     else if (input.kind === 'holeFound') this.#holeFound(input.length);
     else if (input.kind === 'sumsMerged') this.#sums?.merges.ended(input.operation, input.sums);
     else if (input.kind === 'sumsRead') cache?.readEnded(input.page, input.bytes);
-    else cache?.writeEnded(input.outcome === 'ok');
+    else cache?.writeEnded(input.outcome);
   }
 
   #holeFound(length: number): void {

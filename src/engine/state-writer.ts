@@ -187,7 +187,8 @@ export class StateWriter {
 
   /**
    * After a crash the stored sum of a wrong block counts as certain (settle-path.ts). An older one
-   * would let a leg that has missed a write undo it, so no entry is stored before its sum.
+   * would let a leg that has missed a write undo it, so no entry is stored before its sum. If the
+   * sums have no room, they end instead, because the entry is then all that keeps reads from the block.
    *
    * Likewise, a leg that differs in free space stays stale in the file until the sums that the discards
    * have ended are gone. After a crash it would fail them, and the other leg would seem to be right.
@@ -209,11 +210,15 @@ export class StateWriter {
     for (const range of changed) sums.makeDue(range);
     sums.cache.store((isDurable) => {
       if (isDurable) this.#summedDamage = next.damage;
+      if (isDurable || sums.cache.lacksRoom) {
+        write(isDurable ? next : { ...next, endsSums: true });
+        return;
+      }
       const damage = next.damage.map((record, leg) => ({
         ...record,
         wrong: commonBytes(record.wrong, before[leg]?.wrong ?? NO_BYTES),
       }));
-      write(isDurable ? next : { ...next, damage });
+      write({ ...next, damage });
     });
   }
 

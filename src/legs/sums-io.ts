@@ -18,6 +18,7 @@ import type { Backend } from '../io/backend.ts';
 import { crc32, sumsOf } from '../io/block-sums.ts';
 import { type SideFileBackend, SparingFileBackend } from '../io/files/side-file-backend.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
+import { outcomeOf } from '../io/syscalls/io-error.ts';
 import { TimedBackend } from '../io/timed-backend.ts';
 import type { BlockRequest } from '../nbd/server/nbd-export.ts';
 
@@ -77,7 +78,7 @@ export class SumsIo {
     } else {
       this.#backend.submit({ ...effect, kind: 'writeLog' }, (error) => {
         this.failure = error?.code ?? this.failure;
-        feed({ kind: 'sumsWritten', outcome: error === null ? 'ok' : 'failed' });
+        feed({ kind: 'sumsWritten', outcome: outcomeOf(error) });
       });
     }
   }

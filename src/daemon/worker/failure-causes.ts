@@ -7,7 +7,7 @@ import type { LegIndex } from '../../core/units.ts';
 import type { MirrorEvent } from '../../engine/effect.ts';
 import type { IoOutcome } from '../../engine/input.ts';
 import type { IoError } from '../../io/backend.ts';
-import { isNoSpace } from '../../io/syscalls/io-error.ts';
+import { outcomeOf } from '../../io/syscalls/io-error.ts';
 import { ABANDONED, REFUSED } from '../../io/timed-backend.ts';
 
 export class FailureCauses {
@@ -16,14 +16,12 @@ export class FailureCauses {
 
   /** The outcome of an operation for the engine. Remembers the error. */
   outcomeOf(target: LegIndex | 'log', error: IoError | null): IoOutcome {
-    if (error === null) return 'ok';
-    const { code } = error;
     // A refused operation never reached the device; the earlier error is the cause.
-    if (code !== REFUSED) {
-      if (target === 'log') this.#log = code;
-      else this.#legs[target] = code;
+    if (error !== null && error.code !== REFUSED) {
+      if (target === 'log') this.#log = error.code;
+      else this.#legs[target] = error.code;
     }
-    return isNoSpace(code) ? 'noSpace' : 'failed';
+    return outcomeOf(error);
   }
 
   /** The last error of a leg or of the log, as symbolic errno; null: none. */

@@ -17,6 +17,7 @@ import type { ByteRange } from '../../core/byte-ranges.ts';
 import { failInvariant, invariant } from '../../core/invariant.ts';
 import { UNKNOWN_SUM, ZERO_SUM } from '../../core/sums.ts';
 import type { Effect } from '../effect.ts';
+import type { IoOutcome } from '../input.ts';
 import { bytesOf, type FileParts, type SumDirectory } from './sum-directory.ts';
 import { blocksIn, pageCountOf, placeOfPage, rangeOfPage } from './sum-layout.ts';
 
@@ -69,6 +70,8 @@ export class SumCache {
   hasOnlyTentativeSums: (range: ByteRange) => boolean = () => false;
   /** The last write has failed. */
   hasFailed = false;
+  /** It has failed for lack of space. */
+  lacksRoom = false;
   readonly #pagesMax: number;
   readonly #pagesMaxWhileWriting: number;
   /** Evicted pages. To allocate and collect one costs several times as much as a request. */
@@ -181,12 +184,13 @@ export class SumCache {
     this.#startWrite();
   }
 
-  writeEnded(isOk: boolean): void {
+  writeEnded(outcome: IoOutcome): void {
     const end = this.#endWrite;
     invariant(end !== null, 'no sums are being written');
     this.#endWrite = null;
-    this.hasFailed = !isOk;
-    end(isOk);
+    this.hasFailed = outcome !== 'ok';
+    this.lacksRoom = outcome === 'noSpace';
+    end(outcome === 'ok');
     for (const retry of this.#stalled.splice(0)) retry();
     if (this.#storers.length > 0) this.#startWrite();
   }

@@ -68,6 +68,12 @@ export function isNoSpace(code: string | null): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT';
 }
 
+/** As the engine is told of it. */
+export function outcomeOf(error: IoError | null): 'ok' | 'failed' | 'noSpace' {
+  if (error === null) return 'ok';
+  return isNoSpace(error.code) ? 'noSpace' : 'failed';
+}
+
 /** The last ones are more precise for storage than the texts of libuv. */
 const ERRNO_TEXTS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(ERRORS.values()),

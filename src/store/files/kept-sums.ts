@@ -85,14 +85,21 @@ export class KeptSums extends KeptFile<SumsStart> {
   /** Carries out what `planRoom` has decided. */
   makeRoom(): void {
     if (this.#isGivingUp && !areSumsGivenUp(this.#request.paths, this.#definition.name))
-      this.#empty();
+      attempt(() => this.#empty());
   }
 
   /** For a write to the state directory that has found no space. False: there is nothing to free. */
   giveUp(): boolean {
-    if (!this.isInUse || this.#isReadOnly || this.#isGivenUp || !this.#empty()) return false;
+    const wasGivenUp = this.#isGivenUp;
+    attempt(() => this.end());
+    return this.#isGivenUp && !wasGivenUp;
+  }
+
+  /** Gives up the sums that are in use. Throws if they stay in their file. */
+  end(): void {
+    if (!this.isInUse || this.#isReadOnly || this.#isGivenUp) return;
+    this.#empty();
     this.onGivenUp(this.error as MirrorError);
-    return true;
   }
 
   /** The administrator wants them again. They stay given up while the disk is nearly full. */
@@ -142,17 +149,13 @@ export class KeptSums extends KeptFile<SumsStart> {
     this.leave();
   }
 
-  /** False if the file cannot be emptied, or is of a later version. */
-  #empty(): boolean {
-    const emptied = attempt(() => {
-      readSums(this.#request.paths, this.#definition.name);
-      if (statOf(this.#file) === null) replaceFile(this.#file, '');
-      else emptySideFile(this.#file);
-    });
-    if (!emptied.ok) return false;
+  /** Throws if the file cannot be emptied, or is of a later version. */
+  #empty(): void {
+    readSums(this.#request.paths, this.#definition.name);
+    if (statOf(this.#file) === null) replaceFile(this.#file, '');
+    else emptySideFile(this.#file);
     this.#markGivenUp();
     this.#recordLoss(this.#describeEnd());
-    return true;
   }
 
   #markGivenUp(): void {

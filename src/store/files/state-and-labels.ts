@@ -142,6 +142,7 @@ export class StateAndLabels {
       isHeldEverywhere(this.stateFile.legs[leg]?.damage, definition.sizeBytes);
     const held = [...this.stateFile.legs.keys()].filter(isHeld);
     const save = () => {
+      if (state.endsSums) this.sums.end();
       const next = applyState(this.stateFile, state);
       return saveStateFile(definition, withDepartures(this.stateFile, next, this.table.missing));
     };

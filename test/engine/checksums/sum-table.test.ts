@@ -28,7 +28,7 @@ function open(file: Uint8Array, pagesMax = 2, layout = LAYOUT) {
   const settle = () => {
     for (let effect = effects.shift(); effect !== undefined; effect = effects.shift()) {
       for (const part of effect.parts ?? []) file.set(part.bytes, part.offset);
-      if (effect.kind === 'writeSums') table.cache.writeEnded(true);
+      if (effect.kind === 'writeSums') table.cache.writeEnded('ok');
       else
         table.cache.readEnded(
           effect.page,

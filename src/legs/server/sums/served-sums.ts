@@ -23,7 +23,7 @@ import { hasRoom } from '../../../io/files/spare-room.ts';
 import type { LegRange } from '../../../io/identity/label-storage.ts';
 import type { Idleness } from '../../../io/idleness.ts';
 import { flushAside } from '../../../io/open/side-flush.ts';
-import { formatErrno, isNoSpace } from '../../../io/syscalls/io-error.ts';
+import { formatErrno } from '../../../io/syscalls/io-error.ts';
 import type { LegLabel } from '../../../schema/leg-label.ts';
 import type { LegSums } from '../../../schema/leg-sums.ts';
 import { mayHaveChecksums } from '../../../schema/settings/protections.ts';
@@ -300,7 +300,7 @@ export class ServedSums {
     const cache = this.#writes.table?.cache;
     if (cache === undefined) {
       if (this.#awaitsRoom && this.#hasRoom()) this.#try(() => this.#begin());
-    } else if (cache.hasFailed && isNoSpace(io?.failure ?? null)) {
+    } else if (cache.lacksRoom) {
       this.#try(() => this.#giveUp());
     } else if (cache.isIdle && cache.hasFailed) {
       // Pages may have become unknown meanwhile.
@@ -401,7 +401,7 @@ function connectCache(io: SumsIo): void {
     if (effect.kind !== 'readSums' && effect.kind !== 'writeSums') return;
     io.carryOut(effect.kind === 'readSums' ? effect : { ...effect, durable: false }, (input) => {
       if (input.kind === 'sumsRead') cache.readEnded(input.page, input.bytes);
-      else if (input.kind === 'sumsWritten') cache.writeEnded(input.outcome === 'ok');
+      else if (input.kind === 'sumsWritten') cache.writeEnded(input.outcome);
     });
   };
 }
