@@ -143,4 +143,11 @@ export const KNOWN_HISTORIES = {
   'a block that a spare has supplied is called healed': `${SUMMED}; ${ACTIVATE}; damage a 44k+4k; damage b 44k+4k; leg add m c --spare; leave a; sleep 5`,
   'a block that a check has healed does not stop the clients': `${SUMMED}; ${ACTIVATE}; read 0+4k; damage b 16k+4k; check m`,
   'a crash of a mirror with one leg does not make its rot right': `create m a ${SIZE}; ${ACTIVATE}; check m; deactivate m; damage a 32k+4k; ${ACTIVATE}; sleep 6; crash; ${ACTIVATE}; sleep 5; read 0+4k; read 32k+4k; mend 0`,
+  'a repair from a leg ends if the state file cannot be written': `${SUMMED}; ${ACTIVATE}; fill-state 0; leave a; check m --repair --from b | yes`,
+  'damage is recorded although its checksum finds no room': `${SUMMED}; ${ACTIVATE}; fill-state 64; leave a; damage b 4k+4k; write 5k+4k; deactivate m`,
+  'a crash does not forget the damage whose checksum has found no room': `${SUMMED}; ${ACTIVATE}; fill-state 64; leave a; damage b 4k+4k; write 5k+4k; crash; ${ACTIVATE}; read 4k+4k`,
+  'a crash may forget a bad sector that was found while the state file had no room': `create m a b c --size 48k --region-size 8k; ${ACTIVATE}; recovery pause m; fill-state 0; leave b; unreadable c 20k+4k; check m; crash`,
+  'a leg is not held for a mismatch that a checksum decides after a crash': `create m a b --size 48k --region-size 8k --log core; ${ACTIVATE}; read 0+48k | crash 5; damage b 40k+4k; check m; ${ACTIVATE}; mend 3`,
+  'a lost block stays lost if a crash interrupts the write over it': `create m a ${SIZE}; ${ACTIVATE}; damage a 44k+4k; read 0+48k; advice 0 | crash 3; ${ACTIVATE}; mend 0`,
+  'the advice ends although two legs that may have a block stay away': `create m a b c --size 48k --region-size 8k; ${ACTIVATE}; leave c; damage a 4k+4k; leave b; crash; mend 5`,
 } as const;

@@ -62,6 +62,8 @@ interface Leg {
   readonly hit: Set<Sector>;
   /** Those that `status` has reported. */
   readonly reported: Set<Sector>;
+  /** Those that it had reported when the state file could last be written. */
+  recorded: Set<Sector>;
   /** Those that were hit after their repair, while `status` still named the earlier damage. */
   readonly hitAgain: Set<Sector>;
 }
@@ -77,7 +79,8 @@ export class Oracle {
   #legs: Leg[] = [];
   /** Damage that the mirror has reported. */
   readonly #known = new Set<number>();
-  readonly #foundAtMs = new Map<number, number>();
+  /** What it had reported when it could last write the state file. */
+  #recorded = new Set<number>();
   /** Damage that a question should have named. It stays wrong, even if its sum is dropped. */
   readonly #unnamed = new Set<number>();
   /** Wrong data that the administrator has declared right. */
@@ -235,6 +238,7 @@ export class Oracle {
   }
 
   deactivated(): void {
+    this.#loseUnrecordedDamage();
     if (this.#legs.some((leg) => this.#isInSync(leg))) this.flushed();
     if (this.#legs.every((leg) => this.#isInSync(leg))) this.#written.clear();
     this.#changeSums('in memory', 'stored');
@@ -428,6 +432,7 @@ export class Oracle {
     if (!mayFindLater) this.#updateDoubts();
     this.#refuseDestroyed(before, isRemoval);
     if (mayFindLater) this.#updateDoubts();
+    this.#noteRecordedDamage();
     if (isRemoval) this.#loseSumsWithoutGoodLeg();
     if (status.active && status.health === 'ok') this.#refuseForgotten();
     this.#refuseFalseAlarm();
@@ -468,8 +473,12 @@ export class Oracle {
     const { verdict, legs, lostRanges } = this.status;
     if (verdict.safety !== 'lost' || lostRanges.length > 0) return;
     if (this.#sectors.some(({ block }) => block.doubts.size > 0)) return;
-    const has = (leg: Leg, sector: Sector): boolean =>
-      isRight(sector, this.#valueOn(leg, sector)) && !isDamage(this.#valueOn(leg, sector));
+    const has = (leg: Leg, sector: Sector): boolean => {
+      const value = this.#valueOn(leg, sector);
+      // A write that got no answer may count as not made, and then its bytes are still damaged.
+      const isUnanswered = value !== sector.right?.[0] && this.#isReported(leg, sector);
+      return isRight(sector, value) && !isDamage(value) && !isUnanswered;
+    };
     const whole = this.#legs.find(
       (leg, index) =>
         legs[index]?.outOfSyncRegions === 0 && this.#sectors.every((sector) => has(leg, sector)),
@@ -477,13 +486,23 @@ export class Oracle {
     if (whole) throw new Violation('verdict', `"${verdict.text}", but ${whole.path} has it all`);
   }
 
-  /** No damage is recorded before its sum. If that does not fit, the sums must first be given up. */
+  /** The daemon ends. Only it has known what it found while `status` said that it cannot write the state file. */
   #loseUnrecordedDamage(): void {
-    if (freePagesOfState(this.#kernel) === Infinity) return;
-    for (const [value, foundAtMs] of this.#foundAtMs) {
-      if (this.#kernel.scheduler.nowMs - foundAtMs < TICK_MS + TIMER_SLACK_MS)
-        this.#known.delete(value);
+    if (!this.#isUnrecorded()) return;
+    for (const value of this.#known) if (!this.#recorded.has(value)) this.#known.delete(value);
+    for (const { reported, recorded } of this.#legs) {
+      for (const sector of reported) if (!recorded.has(sector)) reported.delete(sector);
     }
+  }
+
+  #noteRecordedDamage(): void {
+    if (this.#isUnrecorded()) return;
+    this.#recorded = new Set(this.#known);
+    for (const leg of this.#legs) leg.recorded = new Set(leg.reported);
+  }
+
+  #isUnrecorded(): boolean {
+    return this.status.problems.includes('state-file-unwritable');
   }
 
   /** Each leg that the verdict names has all data, except for damage that nothing has met. */
@@ -672,7 +691,6 @@ export class Oracle {
         : !(isNamed && isRight(sector, value));
     };
     if (!this.#accepted.has(damage) && this.#legs.every(isJudgedRightly)) {
-      if (!this.#known.has(damage)) this.#foundAtMs.set(damage, this.#kernel.scheduler.nowMs);
       this.#known.add(damage);
       sector.block.doubts.delete(damage);
     } else if (!this.#known.has(damage) && sector.block.sum === 'none') {
@@ -859,6 +877,7 @@ function newLeg(path: string, missed: readonly number[]): Leg {
     hadDamage: false,
     hit: new Set(),
     reported: new Set(),
+    recorded: new Set(),
     hitAgain: new Set(),
   };
 }

@@ -439,11 +439,14 @@ export class Run {
       throw new Violation('no service', `${leg} is complete and right, but a ${name} fails`);
   }
 
-  /** The administrator first frees space in the state directory. Without advice, the mirror is activated. */
-  async #followAdvice(choice: number, isConfirmed: boolean): Promise<void> {
+  /**
+   * The administrator first frees space in the state directory. Without advice, the mirror is activated.
+   * Returns true if a guess was refused.
+   */
+  async #followAdvice(choice: number, isConfirmed: boolean): Promise<boolean> {
     freeState(this.#machine.kernel);
     await this.#observe();
-    if (!this.exists) return;
+    if (!this.exists) return false;
     const { status, action } = this.status.attention;
     const ways = findWays(this.status, this.newLeg);
     const way = ways[choice % ways.length];
@@ -454,9 +457,11 @@ export class Run {
       const ending = await this.#insist(line, isConfirmed);
       await this.#checkBackups(line);
       if (ending === 'done') continue;
-      if (ending === 'declined' || way.isGuess || this.#isOvertaken(ending.refusal, action)) return;
+      if (ending === 'declined' || this.#isOvertaken(ending.refusal, action)) return false;
+      if (way.isGuess) return true;
       throw new Violation('advice', `\`${line}\` is advised, but refused: ${ending.refusal}`);
     }
+    return false;
   }
 
   /** The wait may be in vain only without a good source, or for a problem that was not known before. */
@@ -517,7 +522,7 @@ export class Run {
   /** Check 4. If advice does not help, the administrator tries the next way that it offers. */
   async #mend(choice: number): Promise<void> {
     const tries = new Map<string, number>();
-    for (let round = 0; ; round += 1) {
+    for (let round = 0; ; ) {
       if (this.status.active) await this.#session.wait(SETTLE_MS);
       await this.#observe();
       const { active, health, attention, sizeBytes } = this.status;
@@ -526,7 +531,9 @@ export class Run {
       const count = tries.get(attention.action) ?? 0;
       tries.set(attention.action, count + 1);
       if (active) await this.#session.wait((WAIT_SECONDS[count] ?? 1) * 1000);
-      await this.#followAdvice(choice + count, true);
+      const wasWrongGuess = await this.#followAdvice(choice + count, true);
+      // To try each leg for LEG is one round.
+      round += wasWrongGuess ? 1 / this.status.legs.length : 1;
     }
     const { health, attention } = this.status;
     const text = `the mirror stays ${health}: ${attention.status}; action: ${attention.action}`;
