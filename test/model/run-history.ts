@@ -7,7 +7,7 @@ import { endOf } from '../../src/core/byte-ranges.ts';
 import { EXIT } from '../../src/core/errors.ts';
 import type { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
-import { findAdvisedWait, findWays, refuseNeedlessRemoval } from './advice.ts';
+import { findAdvisedWait, findWays, refuseNeedlessRemoval, type Way } from './advice.ts';
 import { BackupChecker } from './backups.ts';
 import { findDiffering } from './differences.ts';
 import { copyLeg, fillState, freePagesOfState, freeState, labelOf } from './disasters.ts';
@@ -441,27 +441,31 @@ export class Run {
 
   /**
    * The administrator first frees space in the state directory. Without advice, the mirror is activated.
-   * Returns true if a guess was refused.
+   * Returns the share of a round that this has taken: to try each leg for LEG is one round.
    */
-  async #followAdvice(choice: number, isConfirmed: boolean): Promise<boolean> {
+  async #followAdvice(choice: number, isConfirmed: boolean): Promise<number> {
     freeState(this.#machine.kernel);
     await this.#observe();
-    if (!this.exists) return false;
+    if (!this.exists) return 1;
     const { status, action } = this.status.attention;
     const ways = findWays(this.status, this.newLeg);
     const way = ways[choice % ways.length];
     if (way === undefined) throw new Violation('advice', `nothing to do in: ${action}`);
     if (action !== '') this.#transcript?.push(`  status: ${status}`, `  action: ${action}`);
+    return await this.#followWay(way, action, isConfirmed);
+  }
+
+  async #followWay(way: Way, action: string, isConfirmed: boolean): Promise<number> {
     for (const line of way.lines) {
       if (!/^(return|free) /.test(line)) this.#transcript?.push(`  ${line}`);
       const ending = await this.#insist(line, isConfirmed);
       await this.#checkBackups(line);
       if (ending === 'done') continue;
-      if (ending === 'declined' || this.#isOvertaken(ending.refusal, action)) return false;
-      if (way.isGuess) return true;
+      if (ending === 'declined' || this.#isOvertaken(ending.refusal, action)) return 1;
+      if (way.isGuess) return 1 / this.status.legs.length;
       throw new Violation('advice', `\`${line}\` is advised, but refused: ${ending.refusal}`);
     }
-    return false;
+    return 1;
   }
 
   /** The wait may be in vain only without a good source, or for a problem that was not known before. */
@@ -531,9 +535,7 @@ export class Run {
       const count = tries.get(attention.action) ?? 0;
       tries.set(attention.action, count + 1);
       if (active) await this.#session.wait((WAIT_SECONDS[count] ?? 1) * 1000);
-      const wasWrongGuess = await this.#followAdvice(choice + count, true);
-      // To try each leg for LEG is one round.
-      round += wasWrongGuess ? 1 / this.status.legs.length : 1;
+      round += await this.#followAdvice(choice + count, true);
     }
     const { health, attention } = this.status;
     const text = `the mirror stays ${health}: ${attention.status}; action: ${attention.action}`;
