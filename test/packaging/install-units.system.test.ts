@@ -1,5 +1,12 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
@@ -63,6 +70,19 @@ test('the rules that hide the legs are installed with the programs that they cal
     encoding: 'utf8',
   });
   expect(answer).toBe('MIRRORCTL_LEG=0\n');
+});
+
+test('the recipe for uninstalling removes all that was installed, and no other unit', () => {
+  const root = install();
+  const units = `${root}/etc/systemd/system`;
+  mkdirSync(`${units}/multi-user.target.wants`);
+  symlinkSync('../mirrorctl@.service', `${units}/multi-user.target.wants/mirrorctl@m0.service`);
+  writeFileSync(`${units}/other.service`, '');
+  const manual = readFileSync(`${import.meta.dirname}/../../docs/existing-data.md`, 'utf8');
+  const [, removal] = /^# (rm -rf (?:.*\\\n)*.*)/m.exec(manual);
+  execFileSync('bash', ['-c', removal.replaceAll(' /', ` ${root}/`)]);
+  const left = execFileSync('find', [root, '!', '-type', 'd'], { encoding: 'utf8' });
+  expect(left).toBe(`${units}/other.service\n`);
 });
 
 test('the installation refuses a Node.js that another user can replace', async () => {
