@@ -87,6 +87,10 @@ test('a copy that ended before two takeovers leaves nothing missing on the prima
   expect(runCluster(3360)).toBeNull();
 });
 
+test('a leg that leaves with an unflushed copy lacks it, also if the copy has failed on another leg', () => {
+  expect(runCluster(43611)).toBeNull();
+});
+
 test('legs serve no node after etcd was restored from a snapshot', () => {
   let refusingLegs = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {

@@ -437,7 +437,6 @@ export class RecoveryPath {
     this.#copies.delete(region);
     this.#isSearchDue = true;
     if (this.#copies.size === 0) this.#speed.recordIdle(now);
-    if (failedTargets !== NO_LEGS) this.#keepMarked(region, failedTargets);
     const lossy = legs.legsWithCacheLossSince(copy.cacheLossesAtStart);
     const isValid =
       isComplete && !this.#isOutdated(copy) && intersection(lossy, suppliers) === NO_LEGS;
@@ -447,10 +446,15 @@ export class RecoveryPath {
     if (isValid) legs.trials.end(intersection(copy.tried, recovered));
     if (copy.isLate) this.#state.filling.endLate(targets, [region]);
     else this.#complete(region, targets, isValid ? recovered : NO_LEGS);
+    if (failedTargets !== NO_LEGS) this.#keepMarked(region, failedTargets);
     for (const resume of copy.waitingReads) resume();
   }
 
-  /** Keeps other nodes from copying the region while the failed copy may still take effect. */
+  /**
+   * Keeps other nodes from copying the region while the failed copy may still take effect. Call it after
+   * `#complete`, which leaves a mark if another target has the copy. A new mark would say that no leg was
+   * written yet, so that target would stay in sync if it lost its cache (`Marks.unflushedRegions`).
+   */
   #keepMarked(region: RegionIndex, failedTargets: LegMask): void {
     const { log, regionHash } = this.#state;
     this.#state.marks.recordFailedWrite(region, failedTargets);
