@@ -13,7 +13,7 @@ export const FORMATS = {
   definition: { schema: 'mirrorctl.mirror/1' },
   /** In the place of the definition. */
   conversion: { schema: 'mirrorctl.conversion/1' },
-  stateFile: { schema: 'mirrorctl.sidecar/12' },
+  stateFile: { schema: 'mirrorctl.sidecar/13' },
   settings: { schema: 'mirrorctl.settings/1' },
   checkReport: { schema: 'mirrorctl.check/2' },
   /** In the header of the file. */

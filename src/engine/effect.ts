@@ -160,6 +160,8 @@ export type Effect =
        * others are only compared.
        */
       readonly saves?: readonly LegIndex[];
+      /** Only these bytes are saved. Absent: all. */
+      readonly savedBytes?: ByteRanges;
     }
   /**
    * Reads a part of a region past the page cache, and writes it unless that fails. At most one in

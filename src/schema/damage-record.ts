@@ -17,7 +17,7 @@ import {
   withBytes,
   withoutBytes,
 } from '../core/byte-ranges.ts';
-import { count, object, optional, type Reader } from '../core/json-reader.ts';
+import { count, flag, object, optional, type Reader } from '../core/json-reader.ts';
 
 export interface LegDamage {
   /** Bytes that have failed their checksum. They are neither served nor copied. */
@@ -32,6 +32,8 @@ export interface LegDamage {
   readonly disputed?: ByteRanges | undefined;
   /** Where the leg is unheard (engine/trust/trust.ts): only writes give a block there a new checksum. */
   readonly unheard?: ByteRanges | undefined;
+  /** A failover has separated the leg from the others, and no recovery has joined them (engine/trust/trust.ts). */
+  readonly isSeparated?: boolean | undefined;
 }
 
 export const legDamage: Reader<LegDamage> = object(
@@ -42,6 +44,7 @@ export const legDamage: Reader<LegDamage> = object(
     failedBlocks: count,
     disputed: optional(byteRanges),
     unheard: optional(byteRanges),
+    isSeparated: optional(flag),
   },
   'refuse',
 );
@@ -88,10 +91,14 @@ export function isDecided(
 }
 
 /** The form in a state file: absent if there is nothing to say. */
-export const storedDamage = (damage: LegDamage = NO_DAMAGE): LegDamage | undefined =>
-  namesBytes(damage) || damage.failedBlocks > 0 || damage.disputed || damage.unheard
-    ? damage
-    : undefined;
+export function storedDamage(damage: LegDamage = NO_DAMAGE): LegDamage | undefined {
+  const protectsVersion = damage.disputed || damage.unheard || damage.isSeparated;
+  return namesBytes(damage) || damage.failedBlocks > 0 || protectsVersion ? damage : undefined;
+}
+
+/** True if the only leg has gone on without the others, which may have right what it has without a checksum. */
+export const isSurvivor = (records: readonly (LegDamage | undefined)[]): boolean =>
+  records.length === 1 && records[0]?.isSeparated === true;
 
 /** Like the following functions, it returns `damage` itself if nothing changes. */
 export function withWrong(damage: LegDamage, ranges: ByteRanges): LegDamage {

@@ -21,7 +21,7 @@ import { type HealthRecord, healthRecord, NO_HEALTH_RECORD } from '../schema/hea
 import { isLoneLeg } from '../schema/lone-leg.ts';
 import { PARTIAL, partialSourceIncident } from '../schema/partial-leg.ts';
 import { legPathsIn } from '../schema/recorded-state.ts';
-import { findProtections } from '../schema/settings/protections.ts';
+import { DAMAGE, findProtections } from '../schema/settings/protections.ts';
 import type { SettingPair } from '../schema/settings/setting-rules.ts';
 import { stepsWithPresentName, withPresentName } from '../schema/status/advice-step.ts';
 import {
@@ -37,6 +37,7 @@ import {
   upgradeHealthRecord,
 } from '../upgrade/health-files.ts';
 import { bootId } from './attachment-file.ts';
+import { readDisputed } from './check-file.ts';
 import { findValidDefinition, readDefinition } from './definition-file.ts';
 import { isFrozen } from './frozen-directory.ts';
 import { isOfLaterVersion, type JsonRecord, record } from './json-file.ts';
@@ -266,7 +267,8 @@ export class TroubleFile extends FileOrMemory<TroubleRecord> {
   /** What the labels of the legs must tell an import that has no state directory. */
   findProtections(settings: readonly SettingPair[], definition: MirrorDefinition): string[] {
     const isRollingBack = findRollback(this.paths, this.name) !== null;
-    return findProtections(settings, definition, this.read().incidents, isRollingBack);
+    const names = findProtections(settings, definition, this.read().incidents, isRollingBack);
+    return readDisputed(this.paths, definition, true).length > 0 ? [...names, DAMAGE] : names;
   }
 
   /** The administrator has made the partial leg at `path` the source. */

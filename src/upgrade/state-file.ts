@@ -1,6 +1,7 @@
 /**
  * Converts the state files of all releases. The later versions only add what is optional: notes in a stamp
- * (9), the connection of a leg and witnesses (10), the identity of the log (11), and `awaitsCheck` (12).
+ * (9), the connection of a leg and witnesses (10), the identity of the log (11), `awaitsCheck` (12), and
+ * `isSeparated` (13).
  */
 import { converted, count, JsonFault, listOf, object, text } from '../core/json-reader.ts';
 import { byteCount } from '../core/units.ts';

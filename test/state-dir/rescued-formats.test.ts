@@ -1,4 +1,4 @@
-/** The files that a mirror has after a crash in which a leg was rescued (fixtures/rescued). */
+/** The files that a mirror has after a crash in which a leg was rescued (fixtures/rescued), and after a failover. */
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { gunzipSync } from 'node:zlib';
@@ -16,6 +16,14 @@ test('sidecar/12 says that the mirror awaits a check', () => {
     awaitsCheck: true,
     open: false,
   });
+});
+
+test('sidecar/13 says that a failover has separated the only leg', () => {
+  const directory = path.resolve(stateDir, '../survivor');
+  const own = { stateDir: directory, runtimeDir: directory };
+  expect(findStateFile(own, readDefinition(own, 'm'))?.legs).toMatchObject([
+    { damage: { isSeparated: true } },
+  ]);
 });
 
 test('trouble/4 names the leg whose version is saved, and the file has that version', () => {

@@ -7,7 +7,7 @@
  *
  * A failure to read or to save never stops the copy. The main thread reports what it could not save.
  */
-import { unitsOf } from '../../core/byte-ranges.ts';
+import { type ByteRanges, commonBytes, unitsOf } from '../../core/byte-ranges.ts';
 import { byteOffset, type LegIndex } from '../../core/units.ts';
 import type { Backend } from '../../io/backend.ts';
 import { FINE_BYTES } from '../../io/block-digests.ts';
@@ -41,7 +41,12 @@ export class LosingVersions {
   }
 
   /** A leg of `saves` that is no target is only compared. `done` is not called if the engine has ended. */
-  copy(job: CopyJob, saves: readonly LegIndex[], done: (outcome: CopyOutcome) => void): void {
+  copy(
+    job: CopyJob,
+    saves: readonly LegIndex[],
+    done: (outcome: CopyOutcome) => void,
+    savedBytes: ByteRanges = [job],
+  ): void {
     const { copier } = this.#parts;
     const compared = saves.filter((leg) => !job.targets.includes(leg));
     const copyAgain = (first: CopyOutcome, targets: readonly LegIndex[]): void => {
@@ -56,11 +61,13 @@ export class LosingVersions {
     const ended = (first: CopyOutcome): void => {
       const { readError, overwritten = [] } = first;
       const lacking = job.targets.filter((target) => overwritten.some(({ leg }) => leg === target));
+      const versions = overwritten.map(({ leg, ranges }) => ({
+        leg,
+        ranges: commonBytes(ranges, savedBytes),
+      }));
       if (readError !== null) done(first);
       else
-        this.save(overwritten, () =>
-          lacking.length === 0 ? done(first) : copyAgain(first, lacking),
-        );
+        this.save(versions, () => (lacking.length === 0 ? done(first) : copyAgain(first, lacking)));
     };
     const sparing = { ...job, targets: [...job.targets, ...compared], spared: saves };
     copier.run({ kind: 'copy', job: sparing, done: ended });

@@ -8,11 +8,12 @@
 
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { legIndex } from '../../core/units.ts';
+import { NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { descendsFrom } from '../../schema/lineage.ts';
 import { type LegRecord, STATE_FILE_SCHEMA, type StateFile } from '../../schema/recorded-state.ts';
-import { awaitsCheck } from '../../schema/settings/protections.ts';
+import { awaitsCheck, isOfSurvivor } from '../../schema/settings/protections.ts';
 import { type FoundLeg, isOriginal } from '../identity/judge-leg.ts';
 
 /** Labels do not contain the number of the session. */
@@ -43,12 +44,16 @@ export function standingOf({ label, identity }: Labelled, newest: LegLabel): Lab
   return label.generation === 0 ? 'unfilled' : 'behind';
 }
 
-/** `labels`: one for each leg of the definition. `left`: a state file that has outlasted the definition. */
+/**
+ * `labels`: one for each leg of the definition. `left`: a state file that has outlasted the definition.
+ * `isFailover`: this machine goes on with a leg that it has served.
+ */
 export function restoreStateFile(
   definition: MirrorDefinition,
   labels: readonly LegLabel[],
   found: readonly (FoundLeg | null)[],
   left: StateFile | null = null,
+  isFailover = false,
 ): StateFile {
   const { uuid, legs, sizeBytes, regionSizeBytes, source } = definition;
   const newest = labels.reduce(
@@ -61,7 +66,10 @@ export function restoreStateFile(
     const { path, offsetBytes } = legs[leg] as LegPlace;
     const { identity = null, stamp = null, absence } = found[leg] ?? {};
     const missesSince = isCurrent(label, identity, newest) ? null : LAST_SESSION;
-    const damage = kept?.legs.find((record) => record.uuid === label.leg)?.damage;
+    const recorded = kept?.legs.find((record) => record.uuid === label.leg)?.damage;
+    const isSeparated =
+      (isFailover || isOfSurvivor(newest)) && (legs.length === 1 || missesSince !== null);
+    const damage = isSeparated ? { ...(recorded ?? NO_DAMAGE), isSeparated } : recorded;
     const unfilled = (missesSince !== null && label.generation === 0) || undefined;
     const known = {
       uuid: label.leg,

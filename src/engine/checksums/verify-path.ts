@@ -10,6 +10,7 @@
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
 import { isInOneUnit, joinRanges, unitsOf, withoutBytes } from '../../core/byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
+import { isSurvivor } from '../../schema/damage-record.ts';
 import type { LegSurvey } from '../input.ts';
 import {
   has,
@@ -133,11 +134,10 @@ export class VerifyPath {
   }
 
   #judge(job: Job, range: ByteRange, survey: LegSurvey, legs: LegMask): void {
-    const { sums, syncMap, sectorBytes: blockBytes, damage } = this.#state;
+    const { syncMap, sectorBytes: blockBytes, damage } = this.#state;
     const inSync = syncMap.inSyncLegs(job.region);
     if (this.#surveys.isNewHole(range, survey)) {
-      const isAgreed = legs === inSync && syncMap.unconfirmedLegs(job.region) === NO_LEGS;
-      if (isAgreed && !sums?.isBlank(range.offset)) sums?.put(range, null);
+      this.#learnHole(job, range, legs);
       this.#next(job);
       return;
     }
@@ -149,7 +149,8 @@ export class VerifyPath {
     // A named leg overrules the others, but one that may take over must not fail the sums of free space.
     const overruled = without(syncMap.allLegs, syncMap.unconfirmedLegs(job.region));
     const heard = trusted === null ? legs : union(legs, overruled);
-    if (judgement.sums !== null) this.#state.adoptSums(range, judgement.sums, heard);
+    if (judgement.sums !== null && this.#givesSums(job))
+      this.#state.adoptSums(range, judgement.sums, heard);
     const { findings, undecided } = judgement;
     job.result = { ...job.result, hasDamage: job.result.hasDamage || undecided.length > 0 };
     const wasStopped = damage.isHealingStopped;
@@ -159,6 +160,17 @@ export class VerifyPath {
     }
     this.#forgetRight(evidence, judgement);
     this.#heal(job, evidence, findings, isNew);
+  }
+
+  #learnHole(job: Job, range: ByteRange, legs: LegMask): void {
+    const { sums, trust } = this.#state;
+    const isAgreed = legs === trust.witnesses(job.region) && this.#givesSums(job);
+    if (isAgreed && !sums?.isBlank(range.offset)) sums?.put(range, null);
+  }
+
+  /** A sum from the only leg after a failover would speak against a leg that has the block right. */
+  #givesSums({ trusted }: Job): boolean {
+    return trusted !== null || !isSurvivor(this.#state.damage.records);
   }
 
   /** Takes what `legs` have right out of the records. */

@@ -31,6 +31,7 @@ import { type Sums, UNKNOWN_SUM } from '../../core/sums.ts';
 import { byteCount, byteOffset, type LegIndex, type RegionIndex } from '../../core/units.ts';
 import type { Throttle } from '../../schema/throttle.ts';
 import type { VerifyPath } from '../checksums/verify-path.ts';
+import type { Effect } from '../effect.ts';
 import type { Input } from '../input.ts';
 import type { LegMask } from '../leg-mask.ts';
 import { has, intersection, legsOf, maskOf, NO_LEGS, union, without } from '../leg-mask.ts';
@@ -76,6 +77,8 @@ interface RegionCopy {
   /** The reads that continue when it has ended; see `delaysRead`. */
   readonly waitingReads: (() => void)[];
 }
+
+type Saves = Pick<Extract<Effect, { kind: 'copyRegion' }>, 'saves' | 'savedBytes'>;
 
 /** The parts of the engine that work on the legs of a claimed region. */
 interface RecoveryParts {
@@ -620,16 +623,26 @@ export class RecoveryPath {
       const areUnconfirmed =
         without(copy.lacking, state.syncMap.unconfirmedLegs(region)) === NO_LEGS;
       const compares = areUnconfirmed && copy.differing === null;
-      const saves = legsOf(this.#legsToSave(copy, source, sums));
       const options = {
         ...(sums && { sums }),
         ...(compares && { compares }),
-        ...(saves.length > 0 && { saves }),
+        ...this.#findSaves(copy, source, piece, sums),
       };
       state.emit({ kind: 'copyRegion', region, source, targets, ...range, ...options });
     };
     if (state.sums === null) emit();
     else state.sums.load(piece, emit);
+  }
+
+  #findSaves(copy: RegionCopy, source: LegIndex, piece: ByteRange, sums: Int32Array | null): Saves {
+    const { trust, sectorBytes } = this.#state;
+    const losing = this.#legsToSave(copy, source, sums);
+    const separated = intersection(copy.lacking, trust.separatedLegs(copy.region));
+    if (separated === NO_LEGS || !sums?.includes(UNKNOWN_SUM))
+      return losing === NO_LEGS ? {} : { saves: legsOf(losing) };
+    if (losing !== NO_LEGS) return { saves: legsOf(union(losing, separated)) };
+    const unsummed = [...unitsOf(piece, sectorBytes)].filter((_, at) => sums[at] === UNKNOWN_SUM);
+    return { saves: legsOf(separated), savedBytes: joinRanges(unsummed) };
   }
 
   /**

@@ -325,14 +325,15 @@ export class SalvagePath {
   #emit(job: Job, transfer: Transfer, sums: Int32Array | null): void {
     const { source, targets: wanted, offset, length } = transfer;
     const { region } = job;
-    const { syncMap, damage } = this.#state;
+    const { syncMap, damage, trust } = this.#state;
     job.failedTargets = union(job.failedTargets, without(wanted, syncMap.onlineLegs));
     const targets = without(wanted, job.failedTargets);
     const rewritten = intersection(targets, syncMap.inSyncLegs(region));
     // A block that has failed its checksum is reported by its verification.
     if (source !== null) this.#announce(job, intersection(rewritten, job.failedSources));
     const losing = job.isChoice ? targets : this.#state.losingLegs(region);
-    const saves = legsOf(intersection(targets, losing));
+    const separated = sums?.includes(UNKNOWN_SUM) ? trust.separatedLegs(region) : NO_LEGS;
+    const saves = legsOf(intersection(targets, union(losing, separated)));
     this.#state.emit({
       kind: 'transferSectors',
       region,

@@ -209,7 +209,8 @@ export class SettlePath {
     const settlement = settleBlocks({ ...evidence, primary, areTentative, written, voters });
     for (const place of settlement.unproved) this.#holdUnheard(place, without(read, place.legs));
     const unheard = without(trust.unheardLegs(region), without(read, damage.heldIn(range)));
-    const unread = without(state.syncMap.inSyncLegs(region), maskOf(primary));
+    const others = union(state.syncMap.inSyncLegs(region), trust.separatedLegs(region));
+    const unread = without(others, maskOf(primary));
     this.#withholdSums(settlement.sums, { region, read, ...evidence });
     state.adoptSums(range, settlement.sums, without(state.syncMap.allLegs, union(unheard, unread)));
     for (const place of settlement.cleared) damage.remove(place, place.legs);

@@ -51,6 +51,7 @@ export class KnownDamage {
   #healedRegions = new Set<RegionIndex>();
   #isEmpty = true;
   #heldLegs = NO_LEGS;
+  #separatedLegs = NO_LEGS;
 
   /** `records`: one for each of `legs`; empty if nothing is known. */
   constructor(legs: LegMask, records: readonly LegDamage[], blockBytes: number) {
@@ -136,6 +137,10 @@ export class KnownDamage {
     return this.#search('disputed', range);
   }
 
+  get separatedLegs(): LegMask {
+    return this.#separatedLegs;
+  }
+
   unheardIn(range: ByteRange): LegMask {
     return this.#search('unheard', range);
   }
@@ -201,7 +206,10 @@ export class KnownDamage {
     return this.#isEmpty ? NO_LEGS : this.#search(list, range);
   }
 
-  #search(list: Exclude<keyof LegDamage, 'failedBlocks'>, range: ByteRange): LegMask {
+  #search(
+    list: Exclude<keyof LegDamage, 'failedBlocks' | 'isSeparated'>,
+    range: ByteRange,
+  ): LegMask {
     return this.#records.reduce<LegMask>(
       (legs, damage, leg) =>
         overlaps(damage[list] ?? NO_BYTES, range) ? union(legs, maskOf(leg as LegIndex)) : legs,
@@ -219,9 +227,10 @@ export class KnownDamage {
   #set(records: readonly LegDamage[]): void {
     this.#records = records;
     this.#isEmpty = !records.some(namesBytes);
-    this.#heldLegs = maskOfLegs(
-      records.flatMap((one, leg) => (one.disputed ? [leg as LegIndex] : [])),
-    );
+    const legsWith = (key: keyof LegDamage): LegMask =>
+      maskOfLegs(records.flatMap((one, leg) => (one[key] ? [leg as LegIndex] : [])));
+    this.#heldLegs = legsWith('disputed');
+    this.#separatedLegs = legsWith('isSeparated');
   }
 
   #countsOf(leg: LegIndex): ErrorCounts {

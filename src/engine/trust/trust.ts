@@ -3,13 +3,15 @@
  * may have a version of a block that nothing must overwrite. The other parts report events and ask
  * questions; they cannot change this state.
  *
- * Two records protect a version. Both are stored with the damage of the leg:
+ * Three records protect a version. They are stored with the damage of the leg:
  *
  *   held      The leg differs from the primary, and nothing says which is right. Recovery leaves it
  *             alone, and it cannot take over, until the administrator clears it.
  *   unheard   The checksums of a crash may be settled without the leg. So it is compared before it is
  *             overwritten (repair/settle-path.ts), and held if it has another version of a block that
  *             has failed its checksum.
+ *   separated A failover has left the leg behind. Its version of each block without a checksum is saved
+ *             before it is overwritten. The only leg of a mirror has this record for the omitted ones.
  */
 import {
   type ByteRange,
@@ -260,12 +262,17 @@ export class Trust {
     return intersection(outOfSync, this.#damage.unheardIn(this.#geometry.rangeOf(region)));
   }
 
+  separatedLegs(region: RegionIndex): LegMask {
+    return intersection(this.#map.outOfSyncLegs(region), this.#damage.separatedLegs);
+  }
+
   /**
    * The legs that must agree on a block before it gets a new checksum: those that may take over, and the
-   * unheard ones, which may have the only right version.
+   * unheard and separated ones, which may have the only right version.
    */
   witnesses(region: RegionIndex): LegMask {
-    return union(this.#map.currentLegs(region), this.unheardLegs(region));
+    const stale = union(this.unheardLegs(region), this.separatedLegs(region));
+    return union(this.#map.currentLegs(region), stale);
   }
 
   /**
@@ -496,13 +503,17 @@ export class Trust {
 
   /**
    * Call it after a flush. Legs that are not stale are intact everywhere again, and those that are also in
-   * sync are no longer unheard.
+   * sync are no longer unheard or separated.
    */
   sweep(): void {
     const current = without(this.#map.allLegs, this.staleLegs);
     this.#intact?.renew(current);
     const equal = without(current, this.#map.incompleteLegs);
     this.#damage.change(equal, (one) => (one.unheard ? { ...one, unheard: undefined } : one));
+    const joined = hasSeveral(this.#map.allLegs) ? equal : NO_LEGS;
+    this.#damage.change(joined, (one) =>
+      one.isSeparated ? { ...one, isSeparated: undefined } : one,
+    );
   }
 
   /**

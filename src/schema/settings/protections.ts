@@ -5,7 +5,7 @@
  */
 
 import { BLOCK_BYTES_MAX } from '../../core/units.ts';
-import { namesBytes } from '../damage-record.ts';
+import { isSurvivor, namesBytes } from '../damage-record.ts';
 import type { MirrorDefinition } from '../definition.ts';
 import type { LegLabel } from '../leg-label.ts';
 import { isLoneLeg } from '../lone-leg.ts';
@@ -73,11 +73,14 @@ export function findCarried(settings: readonly SettingPair[]): Record<string, st
 /** Stands for what a short label does not say, and for a name of a later release. */
 const UNKNOWN = 'settings';
 
-/** Stands for the records of damage and of lost bytes, for which a label has no room. */
-const DAMAGE = 'damage';
+/** Stands for the records of damage, lost bytes and mismatches, for which a label has no room. */
+export const DAMAGE = 'damage';
 
 /** Stands for `StateFile.awaitsCheck`, which must go wherever the checksums go. */
 const UNCHECKED = 'unchecked';
+
+/** Stands for `isSurvivor`: the blocks of this leg that have no checksum must not get one from it. */
+const SURVIVOR = 'survivor';
 
 /** Stands for the record of a rollback that is not complete. */
 const MIXED = 'mixed';
@@ -95,6 +98,9 @@ export const mayHaveDamage = (labelled: string | undefined): boolean =>
 export const awaitsCheck = ({ protections }: LegLabel): boolean =>
   hasName(protections, UNCHECKED) ?? false;
 
+export const isOfSurvivor = ({ protections }: LegLabel): boolean =>
+  hasName(protections, SURVIVOR) ?? false;
+
 /** Whether the server of a leg with this label keeps checksums. With a log in etcd, a label is short. */
 export const mayHaveChecksums = ({ protections, regionSizeBytes }: LegLabel): boolean =>
   hasName(protections, 'checksums') ?? regionSizeBytes >= BLOCK_BYTES_MAX;
@@ -107,6 +113,7 @@ export function formatProtections(names: readonly string[], stateFile: StateFile
   const all = new Set(names);
   if (hasDamageRecord(stateFile)) all.add(DAMAGE);
   if (stateFile.awaitsCheck) all.add(UNCHECKED);
+  if (isSurvivor(stateFile.legs.map(({ damage }) => damage))) all.add(SURVIVOR);
   return [...all].join(' ');
 }
 
@@ -141,6 +148,7 @@ export function restoreProtections(
     return { path: name, text };
   });
   names.delete(UNCHECKED);
+  names.delete(SURVIVOR);
   if (names.delete(DAMAGE)) {
     const text =
       'the mirror had damaged or lost bytes, and the labels do not say which; reads may return them without an error, so compare your files with a backup';

@@ -152,7 +152,7 @@ export class ActiveFileStore implements ActiveStore {
   /** Without it, state that was copied hours before a crash would pass for that of the crash. */
   async #followWrites(): Promise<void> {
     const findNews = (writes = 0): string =>
-      `${writes} ${formatProtections([], this.#files.stateFile)}`;
+      `${writes} ${formatProtections(this.#files.findProtections(), this.#files.stateFile)}`;
     let labelled = findNews();
     await every(
       GENERATION_EVERY_MS,

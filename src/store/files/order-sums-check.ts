@@ -17,6 +17,7 @@ import type { ActivationPlan, PlanInput } from '../../engine/activation/activati
 import { wholeOf } from '../../engine/changes/last-copy.ts';
 import { markedRanges } from '../../engine/checksums/resume-sums.ts';
 import type { CheckReport } from '../../schema/check-report.ts';
+import { isSurvivor } from '../../schema/damage-record.ts';
 import { UNSUMMED_SHARE_MAX } from '../../schema/leg-sums.ts';
 import { readCheckFile, readDisputed, writeCheckReport } from '../../state-dir/check-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
@@ -64,7 +65,7 @@ function startedAgain(report: CheckReport | null): CheckReport | null {
 
 /**
  * The pages without any sum, apart from those that recovery or a comparison will read. Mismatches are left
- * out, too, because no check gives them a sum.
+ * out, too, because no check gives them a sum; so is the only leg after a failover.
  */
 function findUnsummed(
   paths: StatePaths,
@@ -73,7 +74,7 @@ function findUnsummed(
   { resumed }: KeptSums,
 ): ByteRanges {
   const { definition } = input;
-  if (plan.copyRegions === plan.geometry.regionCount) return NO_BYTES;
+  if (plan.copyRegions === plan.geometry.regionCount || isSurvivor(plan.damage)) return NO_BYTES;
   const unknown = resumed?.findUnknown?.() ?? (isEmpty(input) ? NO_BYTES : wholeOf(definition));
   if (unknown.length === 0) return NO_BYTES;
   const recovered = plan.copyRegions > 0 ? [...markedRanges(plan)] : [];

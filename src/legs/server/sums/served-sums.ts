@@ -26,7 +26,7 @@ import { flushAside } from '../../../io/open/side-flush.ts';
 import { formatErrno } from '../../../io/syscalls/io-error.ts';
 import type { LegLabel } from '../../../schema/leg-label.ts';
 import type { LegSums } from '../../../schema/leg-sums.ts';
-import { mayHaveChecksums } from '../../../schema/settings/protections.ts';
+import { isOfSurvivor, mayHaveChecksums } from '../../../schema/settings/protections.ts';
 import type { LegSumsHeader } from '../../../schema/sums-header.ts';
 import { filePath, type StatePaths } from '../../../state-dir/paths.ts';
 import { newLayout, readLegSums, spaceForSums } from '../../../state-dir/read-sums.ts';
@@ -231,6 +231,7 @@ export class ServedSums {
     const isOn = label === null || mayHaveChecksums(label);
     this.#isWanted = isOn && this.#options.checksums !== false;
     this.#mirror = label?.mirror ?? '';
+    this.#writes.learnsSums = label === null || !isOfSurvivor(label);
     this.#writes.usedBytes = label?.sizeBytes ?? Number.POSITIVE_INFINITY;
   }
 

@@ -34,8 +34,8 @@ import { SummedWrites } from './summed-writes.ts';
 /** Whole blocks, as an operation has read them. */
 interface Reading extends ByteRange {
   readonly sums: Sums;
-  /** `SummedWrites.forgetCount` when it began. Null: it may come from the page cache, and sets no sum. */
-  readonly forgetCount: number | null;
+  /** See `SummedWrites.beginLearning`. Null: it may come from the page cache, and sets no sum. */
+  readonly endLearning: (() => boolean) | null;
 }
 
 export class SummedBackend implements Backend {
@@ -95,47 +95,51 @@ export class SummedBackend implements Backend {
   #readBlocks(table: SumTable, read: ReadOperation, done: Done): void {
     const { offset, into, uncached } = read;
     const { length } = into;
-    const forgetCount = uncached ? this.writes.forgetCount : null;
+    const endLearning = uncached ? this.writes.beginLearning({ offset, length }) : null;
     // While the leg is read.
     table.load({ offset, length }, ignore);
     this.#leg.submit(read, (error) => {
-      if (error !== null) done(error);
-      else this.#verify(table, { offset, length, sums: sumsOf(into), forgetCount }, done);
+      const sums = error === null ? sumsOf(into) : [];
+      this.#verify(table, { offset, length, sums, endLearning }, error, done);
     });
   }
 
   /** Parts of blocks are not verified. Equal digests only spare a copy, and differing ones lead to a read. */
   #digest(table: SumTable, digest: DigestOperation, done: Done): void {
     const whole = wholeBlocks(table.layout, digest);
-    const { forgetCount } = this.writes;
+    const endLearning = this.writes.beginLearning(whole);
     let sums: Sums = [];
     const inspect = (data: Uint8Array): void => {
       if (whole.length > 0) sums = sumsOf(within(data, digest, whole));
     };
-    this.#leg.submit({ ...digest, inspect }, (error) => {
-      if (error !== null || sums.length === 0) done(error);
-      else this.#verify(table, { ...whole, sums, forgetCount }, done);
-    });
+    this.#leg.submit({ ...digest, inspect }, (error) =>
+      this.#verify(table, { ...whole, sums, endLearning }, error, done),
+    );
   }
 
-  #verify(table: SumTable, reading: Reading, done: Done): void {
-    const { offset, sums, forgetCount } = reading;
+  #verify(table: SumTable, reading: Reading, error: IoError | null, done: Done): void {
+    const { offset, sums, endLearning } = reading;
+    if (error !== null || sums.length === 0) {
+      endLearning?.();
+      done(error);
+      return;
+    }
     table.load(reading, () => {
+      const mayLearn = endLearning?.() === true;
       if (table === this.writes.table && !table.matches(offset, sums)) {
         done(ioError(FAILED_CHECKSUM, `the data from byte ${offset} on fails its checksums`));
         return;
       }
-      const mayLearn = forgetCount === this.writes.forgetCount;
       if (mayLearn && table.hasUnknown(reading)) table.put(reading, sums);
       done(null);
     });
   }
 
   #findHoles(table: SumTable, allocation: AllocationOperation, done: Done): void {
-    const { forgetCount } = this.writes;
+    const endLearning = this.writes.beginLearning(allocation);
     const { into, runsMax } = allocation;
     this.#leg.submit(allocation, (error) => {
-      const mayLearn = error === null && forgetCount === this.writes.forgetCount;
+      const mayLearn = endLearning() && error === null;
       let offset: number = allocation.offset;
       for (const { length, hole } of into.splice(0)) {
         if (hole) addHole(table, { offset, length }, mayLearn, into);

@@ -6,9 +6,9 @@
  *
  *   what it had                     its sum
  *   ─────────────────────────────── ───────────────────────────────────────────────────────────
- *   matches its sum, or has none    that of this data with the payload laid over it
+ *   matches its sum                 that of this data with the payload laid over it
  *   fails its sum                   one that no data matches, until all its bytes were written
- *   cannot be read                  none
+ *   has no sum, or cannot be read   none, because the rest of it may be damaged
  */
 
 import {
@@ -18,6 +18,7 @@ import {
   commonBytes,
   endOf,
   NO_BYTES,
+  overlaps,
   withoutBytes,
 } from '../../../core/byte-ranges.ts';
 import { partOf } from '../../../core/bytes.ts';
@@ -45,13 +46,15 @@ const NO_MERGES: readonly Merge[] = [];
 const DAMAGED_BLOCKS_MAX = 4096;
 
 export class SummedWrites {
-  /** Counts the times that sums became unknown. What was read before that must not become their successor. */
-  forgetCount = 0;
   /** No mirror will ever write the bytes from here on. */
   usedBytes = Number.POSITIVE_INFINITY;
+  /** False: no block gets a sum from what is read. */
+  learnsSums = true;
   readonly zones: LegZones;
   readonly #leg: Backend;
   readonly #buffers: PayloadPool;
+  /** The reads in flight that may give sums. What was read before a sum became unknown must not be its successor. */
+  readonly #learning = new Set<ByteRange>();
   readonly #unflushed = new UnflushedRanges();
   /** `Merge.damaged` by the offset of each block that has `IMPOSSIBLE_SUM`. Absent: all its bytes. */
   readonly #damaged = new Map<number, ByteRanges>();
@@ -73,6 +76,19 @@ export class SummedWrites {
   use(table: SumTable | null): void {
     this.#table = table;
     this.#doubt();
+  }
+
+  /** Call it before a read, and its result once afterwards. That says whether the data may give sums. */
+  beginLearning({ offset, length }: ByteRange): () => boolean {
+    const range = { offset, length };
+    if (this.learnsSums) this.#learning.add(range);
+    return () => this.#learning.delete(range);
+  }
+
+  #stopLearning(forgotten: ByteRange): void {
+    for (const range of this.#learning) {
+      if (overlaps([range], forgotten)) this.#learning.delete(range);
+    }
   }
 
   /** `isBlank`: the leg reads as zeroes. */
@@ -102,7 +118,7 @@ export class SummedWrites {
       return;
     }
     table.loadEnds(range, () => {
-      this.forgetCount += 1;
+      this.#learning.clear();
       table.forget(range);
       void this.zones.wake(range).then(done);
     });
@@ -147,7 +163,7 @@ export class SummedWrites {
 
   #doubt(): void {
     this.#doubts += 1;
-    this.forgetCount += 1;
+    this.#learning.clear();
   }
 
   #whenLoaded(write: Write, range: ByteRange, ready: (table: SumTable | null) => void): void {
@@ -166,7 +182,7 @@ export class SummedWrites {
     if (!write.fua) this.#unflushed.add(range);
     for (const merge of merges) {
       const { offset, sum, damaged } = merge;
-      if (sum === UNKNOWN_SUM) this.forgetCount += 1;
+      if (sum === UNKNOWN_SUM) this.#stopLearning(merge);
       table.put(merge, [sum]);
       this.#damaged.delete(offset);
       const isKept = sum === IMPOSSIBLE_SUM && this.#damaged.size < DAMAGED_BLOCKS_MAX;
@@ -182,7 +198,7 @@ export class SummedWrites {
     merges: readonly Merge[] | null,
   ): void {
     if (table === null) return;
-    this.forgetCount += 1;
+    this.#learning.clear();
     const whole = wholeBlocks(table.layout, range);
     const sums = whole.length === 0 ? [] : sumsIn(write, whole);
     if (sums === null || merges === null) {
@@ -215,11 +231,11 @@ export class SummedWrites {
       const written = write.kind === 'zero' ? part.length : payloadIn(write, part);
       const { before, after } = overlaySums(into, part.offset - block.offset, written);
       buffer.release();
-      if (error !== null) {
+      if (error !== null || expected === UNKNOWN_SUM) {
         done({ ...block, sum: UNKNOWN_SUM, damaged: NO_BYTES });
         return;
       }
-      const isRight = expected === UNKNOWN_SUM || before === expected || after === expected;
+      const isRight = before === expected || after === expected;
       const damaged = isRight ? NO_BYTES : withoutBytes(this.#damagedIn(block, expected), [part]);
       done({ ...block, sum: damaged.length === 0 ? after : IMPOSSIBLE_SUM, damaged });
     });

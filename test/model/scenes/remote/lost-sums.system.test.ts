@@ -1,0 +1,204 @@
+/** A block that has lost its checksum in a crash may be rotten, so no machine may give it one that speaks against another leg. */
+import path from 'node:path';
+import { beforeEach, describe, expect, test } from 'vitest';
+import { readSavedMembers } from '../../saved-files.ts';
+import { ModelLeg } from '../support/model-leg.ts';
+import { ModelMirror } from '../support/model-mirror.ts';
+import { bootNewMachine, fileAt, fs, KIB, MIB, pass, scratchDirectory } from '../support/stage.ts';
+
+const SIZE = 2 * MIB;
+const BLOCK = 4 * KIB;
+/** Blocks of one zone and region, behind the first bytes that a server compares at its start. */
+const [AT, NEXT, LAST] = [1536 * KIB, 1540 * KIB, 1544 * KIB];
+const [RIGHT, ROTTEN, NEW] = [1, 2, 3];
+const UNTIL_REST_MS = 200_000;
+
+const blockOf = (value: number): Buffer => Buffer.alloc(BLOCK, value);
+const valueIn = (file: string, at = AT): number => fs.readFileSync(file)[at];
+
+/** Unlike a write of another program, this leaves the time of the file. */
+function rot(file: string): void {
+  fileAt(file).bytes[AT] = ROTTEN;
+}
+
+async function createSite() {
+  const directory = scratchDirectory();
+  const served = await new ModelLeg(path.join(directory, 'b.img'), ['--size', `${SIZE}`]).start();
+  const host1 = new ModelMirror(scratchDirectory(), []);
+  const host2 = new ModelMirror(directory, [], path.join(directory, 'server'));
+  const local = path.join(host1.directory, 'a.img');
+  const sizes = ['--size', `${SIZE}`, '--region-size', '64k'];
+  await host1.do('create', 'm', local, served.uri, ...sizes);
+  const client = await host1.serve();
+  await host1.inSync();
+  await client.write(0, Buffer.alloc(SIZE, RIGHT));
+  await client.flush();
+  await pass(UNTIL_REST_MS);
+  return { served, local, host1, host2, client };
+}
+
+type Site = Awaited<ReturnType<typeof createSite>>;
+
+/** The offset, the length and the first byte of each saved version. */
+function savedBy({ stateDir }: ModelMirror): number[][] {
+  const directory = path.join(stateDir, 'saved');
+  const files = fs.existsSync(directory) ? fs.readdirSync(directory) : [];
+  return files
+    .flatMap((file) => readSavedMembers(fs.readFileSync(path.join(directory, file))))
+    .map(({ offset, data }) => [offset, data.length, data[0]]);
+}
+
+beforeEach(bootNewMachine);
+
+describe('the way back from a failover', () => {
+  /** Both machines lose power just after a write beside `AT`. */
+  async function failOverAfterPowerCut({ served, host1, host2, client }: Site) {
+    await client.write(NEXT, blockOf(NEW));
+    await client.flush();
+    await host1.kill();
+    await served.kill();
+    await host2.do('import', 'm', served.file);
+    const next = await host2.serve();
+    await pass(60_000);
+    return next;
+  }
+
+  async function goBack({ served, local, host1, host2 }: Site, beforeImport = async () => {}) {
+    await host2.do('deactivate', 'm', '--yes');
+    await served.start();
+    await beforeImport();
+    await host1.do('import', 'm', local, served.uri, '--yes');
+    await host1.activate();
+    await host1.inSync();
+  }
+
+  test('saves the old version of a block without a checksum, and of no block that was written', async () => {
+    const site = await createSite();
+    const { served, local, host1, host2 } = site;
+    rot(served.file);
+    const client = await failOverAfterPowerCut(site);
+    await client.write(LAST, blockOf(NEW));
+    await client.write(0, blockOf(NEW));
+    await host2.do('check', 'm');
+    await host2.do('acknowledge', 'm');
+    await goBack(site, async () => void (await host1.run('check', 'm')));
+    expect(savedBy(host1)).toEqual([[AT, BLOCK, RIGHT]]);
+    expect((await host1.status()).incidents).toContainEqual(
+      expect.objectContaining({ kind: 'saved', path: local }),
+    );
+    expect([0, NEXT, LAST].map((at) => valueIn(local, at))).toEqual([NEW, NEW, NEW]);
+  });
+
+  test('saves the old version of a block that has lost its checksum in a crash of the survivor', async () => {
+    const site = await createSite();
+    const { served, host1, host2 } = site;
+    await host1.kill();
+    await served.kill('SIGTERM');
+    await host2.do('import', 'm', served.file);
+    await (await host2.serve()).write(NEXT, blockOf(NEW));
+    rot(served.file);
+    await host2.kill();
+    await host2.activate();
+    await pass(60_000);
+    await goBack(site);
+    // The other block was written, but has lost its checksum, too.
+    expect(savedBy(host1)).toEqual([[AT, 2 * BLOCK, RIGHT]]);
+  });
+
+  test.each(['deactivation', 'crash'])(
+    'saves it also after a write to a part of it, and a %s',
+    async (end) => {
+      const site = await createSite();
+      const { served, local, host1, host2 } = site;
+      rot(served.file);
+      await failOverAfterPowerCut(site);
+      await host2.do('deactivate', 'm', '--yes');
+      await served.start();
+      await host1.do('import', 'm', local, served.uri, '--yes');
+      const client = await host1.serve([], '--throttle', '1B/s');
+      await client.write(AT + 512, Buffer.alloc(512, NEW));
+      await pass(60_000);
+      await client.write(LAST, blockOf(NEW));
+      await (end === 'crash' ? host1.kill() : host1.do('deactivate', 'm', '--yes'));
+      await host1.activate('--throttle', '1GiB/s');
+      await pass(1_000);
+      await host1.inSync();
+      expect(savedBy(host1)).toContainEqual([AT, BLOCK, RIGHT]);
+    },
+  );
+
+  test('needs no command after writes and discards, and restores all checksums', async () => {
+    const site = await createSite();
+    const { host1, host2 } = site;
+    const client = await failOverAfterPowerCut(site);
+    await client.write(AT, blockOf(NEW));
+    await host2.free(AT + 64 * KIB, 128 * KIB);
+    await pass(60_000);
+    expect(await host2.do('events', 'm')).not.toContain('check started');
+    await goBack(site);
+    await pass(UNTIL_REST_MS);
+    const { health, checksums, legs } = await host1.status();
+    expect(savedBy(host1)).toEqual([]);
+    expect([
+      health,
+      checksums?.coveredBytes,
+      legs.find(({ sums }) => sums)?.sums?.coveredBytes,
+    ]).toEqual(['ok', SIZE, SIZE]);
+  });
+
+  test.each([
+    ['leg', 'add', 'm', 'c.img'],
+    ['check', 'm', '--repair', '--from', '0'],
+  ])('is not awaited for the checksums after %s %s', async (...words) => {
+    const site = await createSite();
+    const { host2 } = site;
+    await failOverAfterPowerCut(site);
+    await host2.do(...words, '--yes');
+    await host2.inSync();
+    expect((await host2.status()).checksums?.coveredBytes).toBe(SIZE);
+    expect(savedBy(host2)).toEqual([]);
+  });
+});
+
+describe('an import of both legs lets no checksum of a server overwrite the other leg', () => {
+  async function restartWithRot({ served, host1, host2 }: Site): Promise<void> {
+    await host1.do('deactivate', 'm', '--yes');
+    await served.kill('SIGTERM');
+    rot(served.file);
+    fs.rmSync(path.join(host2.stateDir, 'legs/b.sums'));
+    await served.start();
+  }
+
+  async function importAndRepair({ served, local }: Site): Promise<void> {
+    const reinstalled = new ModelMirror(scratchDirectory(), []);
+    await reinstalled.do('import', 'm', local, served.uri, '--yes');
+    await reinstalled.activate();
+    await pass(10_000);
+    await reinstalled.run('check', 'm', '--repair', '--yes');
+  }
+
+  test.each(['is deactivated', 'crashes'])(
+    'in a mismatch that nothing has decided: the mirror %s',
+    async (end) => {
+      const site = await createSite();
+      const { local, host1 } = site;
+      await restartWithRot(site);
+      fs.rmSync(path.join(host1.stateDir, 'm.sums'));
+      await host1.activate();
+      await pass(70_000);
+      await (end === 'crashes' ? host1.kill() : host1.do('deactivate', 'm', '--yes'));
+      await importAndRepair(site);
+      expect(valueIn(local)).toBe(RIGHT);
+    },
+  );
+
+  test('in a damaged block that was written in part', async () => {
+    const site = await createSite();
+    const { local, host1 } = site;
+    await restartWithRot(site);
+    await (await host1.serve()).write(AT + 512, Buffer.alloc(512, NEW));
+    await host1.do('deactivate', 'm', '--yes');
+    await importAndRepair(site);
+    expect(valueIn(local)).toBe(RIGHT);
+  });
+});
