@@ -43,4 +43,5 @@ export const KNOWN_HISTORIES = {
   'recorded rot outlasts the checksums of its server': `${ETCD}; unreadable b 0+4k; rot a 0+4k; load 1; die a; mend`,
   'a disk that dies in a crash leaves the last write unproved': `${SUMMED} --log core; write 20k+512; kill host1; die a cold; mend`,
   'bytes that only a blank disk can read are lost': `${ETCD}; rot a 20k+512; unreadable b 20k+512; leg replace m b NEW; stop b; load 1; mend`,
+  'a block stays damaged after a write to its rotten part': `${ETCD}; rot b 20k+4k; die a cold; write 20k+512; unreadable a 20k+512; mend`,
 } as const;

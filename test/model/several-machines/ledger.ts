@@ -1,5 +1,5 @@
 /** Knows what each sector of the mirror may contain. A sector is filled with the number of its write. */
-import { type ByteRange, endOf } from '../../../src/core/byte-ranges.ts';
+import { type ByteRange, type ByteRanges, endOf, overlaps } from '../../../src/core/byte-ranges.ts';
 import { valueAt } from '../disasters.ts';
 import { type File, PAGE, SECTOR, unitsIn } from '../machine/files.ts';
 import { fillSector } from '../oracle.ts';
@@ -90,18 +90,29 @@ export class Ledger {
     return this.#sectors.find(isMissed)?.offset ?? null;
   }
 
-  /** The offsets of the sectors that none of `files` can supply. `isStrict`: only the last write counts. */
-  findLacking(files: readonly File[], isStrict = false): number[] {
-    const isOn = (sector: Sector, file: File): boolean => {
-      const value = valueAt(file, sector.offset);
-      if (isStrict && sector.right?.some((other) => other > value)) return false;
-      // Any version will do for bytes that were given up, but a blank disk has none.
-      if (isStrict && sector.right === null && value === 0) return false;
-      return this.#isRight(sector, value) && !hasBadPage(file, sector.offset);
-    };
+  /** The offsets of the sectors that none of `files` can supply. */
+  findLacking(files: readonly File[]): number[] {
     return this.#sectors
-      .filter((sector) => !files.some((file) => isOn(sector, file)))
+      .filter((sector) => !files.some((file) => this.#isOn(sector, file)))
       .map(({ offset }) => offset);
+  }
+
+  /** Whether each sector has its last write on one of the files, outside the `damaged` bytes of that file. */
+  hasLastWrites(legs: readonly { file: File; damaged: ByteRanges }[]): boolean {
+    const isLast = ({ offset, right }: Sector, file: File): boolean => {
+      const value = valueAt(file, offset);
+      // Any version will do for bytes that were given up, but a blank disk has none.
+      return right === null ? value !== 0 : right.every((other) => other <= value);
+    };
+    return this.#sectors.every((sector) =>
+      legs
+        .filter(({ damaged }) => !overlaps(damaged, { offset: sector.offset, length: SECTOR }))
+        .some(({ file }) => this.#isOn(sector, file) && isLast(sector, file)),
+    );
+  }
+
+  #isOn(sector: Sector, file: File): boolean {
+    return this.#isRight(sector, valueAt(file, sector.offset)) && !hasBadPage(file, sector.offset);
   }
 
   #isRight({ right, unflushed }: Sector, value: number): boolean {

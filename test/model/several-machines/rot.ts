@@ -5,7 +5,7 @@
  * and is taken back before a fault that costs that server its checksums. Rot that the mirror has recorded
  * stays, because the record protects the block from then on.
  */
-import { overlaps } from '../../../src/core/byte-ranges.ts';
+import { type ByteRanges, overlaps } from '../../../src/core/byte-ranges.ts';
 import { SERVER_WATCH_EVERY_MS } from '../../../src/core/time-limits.ts';
 import type { MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
 import { type File, PAGE, SECTOR, unitsIn } from '../machine/files.ts';
@@ -46,13 +46,22 @@ export class Rot {
     return true;
   }
 
-  loseSums(disks: readonly Disk[], { legs }: MirrorStatus): void {
+  /** The blocks that have had rot, and that the mirror records as wrong. */
+  findRecorded(disk: Disk, { legs }: MirrorStatus): ByteRanges {
+    const wrong = legs.find(({ path }) => this.#site.diskAt(path) === disk)?.damage?.wrong ?? [];
+    return [...(this.#replaced.get(disk)?.keys() ?? [])]
+      .map((offset) => ({ offset: offset - (offset % PAGE), length: PAGE }))
+      .filter((block) => overlaps(wrong, block))
+      .sort((one, other) => one.offset - other.offset);
+  }
+
+  loseSums(disks: readonly Disk[], status: MirrorStatus): void {
     for (const disk of disks) {
       const file = this.#site.fileOf(disk);
-      const recorded = legs.find(({ path }) => this.#site.diskAt(path) === disk)?.damage?.wrong;
+      const recorded = this.findRecorded(disk, status);
       this.#lostSumsAtMs.set(disk, this.#site.nowMs);
       for (const [offset, value] of this.#replaced.get(disk) ?? []) {
-        if (overlaps(recorded ?? [], { offset, length: SECTOR })) continue;
+        if (overlaps(recorded, { offset, length: SECTOR })) continue;
         restore(file.bytes, offset, value);
         restore(file.durable.get(Math.floor(offset / PAGE)), offset % PAGE, value);
       }

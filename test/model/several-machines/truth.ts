@@ -8,7 +8,7 @@ import type { MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
 import { ETCD_HOST } from '../machine/network.ts';
 import { Violation } from '../steps.ts';
 import { Ledger } from './ledger.ts';
-import { hasRot } from './rot.ts';
+import { hasRot, Rot } from './rot.ts';
 import type { Disk, Site } from './site.ts';
 
 /** How long each event may delay a request. docs/failures.md and docs/cluster.md promise these times. */
@@ -24,6 +24,7 @@ export const DELAY_MS = {
 
 export class Truth {
   readonly ledger = new Ledger();
+  readonly rot: Rot;
   /** The legs of the mirror, by its last status. */
   members: readonly Disk[];
   readonly #site: Site;
@@ -42,6 +43,7 @@ export class Truth {
   /** The mirror is ok. */
   constructor(site: Site) {
     this.#site = site;
+    this.rot = new Rot(site);
     this.members = [...site.disks];
     this.#intact = new Set(site.disks);
   }
@@ -144,16 +146,23 @@ export class Truth {
   }
 
   #findLacking(): number[] {
-    return this.ledger.findLacking(this.#livingFiles);
+    return this.ledger.findLacking(this.#living.map((disk) => this.#site.fileOf(disk)));
   }
 
-  get #livingFiles() {
-    return this.members.filter((disk) => !this.isDead(disk)).map((disk) => this.#site.fileOf(disk));
+  get #living(): Disk[] {
+    return this.members.filter((disk) => !this.isDead(disk));
   }
 
-  /** Whether the disks that are not dead have them all. A checksum rules out what came before. */
-  get #hasLastWrites(): boolean {
-    return this.ledger.findLacking(this.#livingFiles, true).length === 0;
+  /**
+   * Whether the disks that are not dead have them all. A checksum rules out what came before. A block still
+   * counts as damaged after a write to its rotten part, because nothing tells the mirror which part that was.
+   */
+  #hasLastWrites(status: MirrorStatus): boolean {
+    const legs = this.#living.map((disk) => ({
+      file: this.#site.fileOf(disk),
+      damaged: this.rot.findRecorded(disk, status),
+    }));
+    return this.ledger.hasLastWrites(legs);
   }
 
   #refuseDestroyed(): void {
@@ -172,8 +181,9 @@ export class Truth {
     }
   }
 
-  #refuseAlarm({ verdict, lostRanges }: MirrorStatus, host: string): void {
-    if (verdict.safety === 'lost' && lostRanges.length === 0 && this.#hasLastWrites) {
+  #refuseAlarm(status: MirrorStatus, host: string): void {
+    const { verdict, lostRanges } = status;
+    if (verdict.safety === 'lost' && lostRanges.length === 0 && this.#hasLastWrites(status)) {
       throw new Violation('alarm', `"${verdict.text}", but each byte is on a leg`);
     }
     const { intact } = this;
