@@ -11,7 +11,7 @@
 import { open } from 'node:fs/promises';
 import { command, type Step, step } from '../../core/advice.ts';
 import { type ByteRange, unitsOf } from '../../core/byte-ranges.ts';
-import { aboutLeg, MirrorError } from '../../core/errors.ts';
+import { aboutLeg, expected, MirrorError } from '../../core/errors.ts';
 import { FORMATS, HINT_UPGRADE, LaterVersion } from '../../core/format-versions.ts';
 import {
   converted,
@@ -46,6 +46,7 @@ import {
   openWithLimits,
   requestBytesMax,
 } from '../../nbd/client/open-export.ts';
+import { NBD_ERROR } from '../../nbd/protocol/constants.ts';
 import { diskName } from '../../schema/health-record.ts';
 import { legLabel } from '../../schema/leg-label.ts';
 import { legSums } from '../../schema/leg-sums.ts';
@@ -151,6 +152,9 @@ export const LAYOUTS_AT = REPORT_BYTES / 2;
 export const ADOPT = 'adopt ';
 /** Written to NAME:leg before the offset and length of bytes that are to lose their checksums. */
 export const FORGET = 'forget ';
+/** The same for bytes that the server is to read, and compare with their checksums. */
+export const VERIFY = 'verify ';
+export const VERIFIED_BYTES_MAX = 4 * 1024 * 1024;
 export const SUMS_SUFFIX = ':sums';
 
 /** Throws LEG_UNREACHABLE or RELEASE_TOO_OLD, as all functions of this module. */
@@ -214,14 +218,11 @@ export async function forgetRemoteSums(uri: string, { offset, length }: ByteRang
 }
 
 /** `use` gets the function that reads the file of the checksums. Each request has a time limit. */
-export async function withRemoteSums<Value>(
-  text: string,
+export function withRemoteSums<Value>(
+  uri: string,
   use: (read: (range: ByteRange) => Promise<Uint8Array>) => Promise<Value>,
 ): Promise<Value> {
-  const uri = parseNbdUri(text);
-  try {
-    const limit = AbortSignal.timeout(SERVER_CALL_MS_MAX);
-    const client = await NbdClient.open(uri, uri.exportName + SUMS_SUFFIX, limit);
+  return withExport(uri, SUMS_SUFFIX, (client) => {
     const read = async (range: ByteRange): Promise<Uint8Array> => {
       const bytes = new Uint8Array(range.length);
       for (const { offset, length } of unitsOf(range, SUMS_REQUEST_BYTES)) {
@@ -232,7 +233,40 @@ export async function withRemoteSums<Value>(
       }
       return bytes;
     };
-    return await use(read).finally(() => client.close());
+    return use(read);
+  });
+}
+
+/** `use` gets the function that asks the server whether bytes fail their checksums. That needs no session in a shared log. */
+export function withRemoteVerifier<Value>(
+  uri: string,
+  use: (isRejected: (range: ByteRange) => Promise<boolean>) => Promise<Value>,
+): Promise<Value> {
+  return withExport(uri, ':leg', (client) =>
+    use(async ({ offset, length }) => {
+      const verified = client.write(0, Buffer.from(`${VERIFY}${offset} ${length}\0`));
+      const error = await whenLate(verified, SERVER_CALL_MS_MAX, () => client.close()).catch(
+        expected,
+      );
+      if (!(error instanceof MirrorError)) return false;
+      const { nbdError } = error.facts;
+      if (nbdError !== NBD_ERROR.ECHECKSUM) throw error;
+      return true;
+    }),
+  );
+}
+
+/** Only the handshake has a time limit. */
+async function withExport<Value>(
+  text: string,
+  suffix: string,
+  use: (client: NbdClient) => Promise<Value>,
+): Promise<Value> {
+  const uri = parseNbdUri(text);
+  try {
+    const limit = AbortSignal.timeout(SERVER_CALL_MS_MAX);
+    const client = await NbdClient.open(uri, uri.exportName + suffix, limit);
+    return await use(client).finally(() => client.close());
   } catch (cause) {
     throw unreachable(text, cause as Error);
   }

@@ -4,7 +4,8 @@
  *   read    JSON text, then zeroes (`LegReport`)
  *           from `LAYOUTS_AT`: how far the data of the leg reaches (`DataLayout`), as JSON
  *   write   at offset 0: the label of the leg; an empty text removes it; `adopt ID` makes
- *           it the leg that its label names (`ADOPT`); `forget OFFSET LENGTH` drops checksums
+ *           it the leg that its label names (`ADOPT`); `forget OFFSET LENGTH` drops checksums;
+ *           `verify OFFSET LENGTH` fails if the data fails its checksums
  *   flush   makes the data of the leg durable
  *
  * The answers come from the functions that a mirror uses for its local legs.
@@ -15,18 +16,29 @@ import { FORMATS } from '../../core/format-versions.ts';
 import { JsonFault } from '../../core/json-reader.ts';
 import { RELEASE } from '../../core/release.ts';
 import { eraseLabel, LABEL_BYTES, type LegRange } from '../../io/identity/label-storage.ts';
-import type {
-  BlockOutcome,
-  BlockRequest,
-  ExtentsDone,
-  NbdExport,
+import {
+  type BlockOutcome,
+  type BlockRequest,
+  type ExtentsDone,
+  type NbdExport,
+  REQUEST_DEFAULTS,
 } from '../../nbd/server/nbd-export.ts';
+import type { PayloadPool } from '../../nbd/server/payload-buffers.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
 import { decodeLabel } from '../../upgrade/label.ts';
-import { ADOPT, FORGET, LAYOUTS_AT, type LegReport, REPORT_BYTES } from '../remote/ask-server.ts';
+import {
+  ADOPT,
+  FORGET,
+  LAYOUTS_AT,
+  type LegReport,
+  REPORT_BYTES,
+  VERIFIED_BYTES_MAX,
+  VERIFY,
+} from '../remote/ask-server.ts';
 import type { DataLayout } from '../sources/data-layout.ts';
 
 interface LabelHost {
+  readonly buffers: PayloadPool;
   report(): LegReport;
   readLayouts(): Promise<readonly DataLayout[]>;
   /** False if the leg cannot be that one. */
@@ -101,13 +113,39 @@ export class LabelExport implements NbdExport {
     request.done('ok');
   }
 
-  async #forget(words: string): Promise<BlockOutcome> {
+  /** Null: the words name no bytes of the leg. */
+  #parseRange(words: string): ByteRange | null {
     const [offset = -1, length = 0] = words.split(' ').map(Number);
     const isRange =
       Number.isInteger(offset) && Number.isInteger(length) && offset >= 0 && length > 0;
-    if (!isRange || offset + length > this.#data.sizeBytes) return 'ioError';
-    await new Promise<void>((done) => this.#host.forget({ offset, length }, done));
+    return isRange && offset + length <= this.#data.sizeBytes ? { offset, length } : null;
+  }
+
+  async #forget(words: string): Promise<BlockOutcome> {
+    const range = this.#parseRange(words);
+    if (range === null) return 'ioError';
+    await new Promise<void>((done) => this.#host.forget(range, done));
     return 'ok';
+  }
+
+  /** The read may come from the page cache, so it gives no block a checksum. */
+  async #verify(words: string): Promise<BlockOutcome> {
+    const range = this.#parseRange(words);
+    if (range === null || range.length > VERIFIED_BYTES_MAX) return 'ioError';
+    const buffer = this.#host.buffers.take(range.length);
+    const read = { ...range, verb: 'read', into: buffer.data(range.length) } as const;
+    return await new Promise<BlockOutcome>((done) =>
+      this.#data.submit({ ...REQUEST_DEFAULTS, ...read, abandonBuffers: () => {}, done }),
+    ).finally(() => buffer.release());
+  }
+
+  async #writeLabel(label: string): Promise<BlockOutcome> {
+    const decoded = decodeLabel(label);
+    if (decoded instanceof JsonFault) return 'ioError';
+    this.#host.offerLabel(decoded);
+    const isWritten = await this.#host.writeLabel(label);
+    this.#host.noteLabel(decoded, isWritten);
+    return isWritten ? 'ok' : 'noSpace';
   }
 
   async #write({ offset, length, payload }: BlockRequest): Promise<BlockOutcome> {
@@ -122,12 +160,8 @@ export class LabelExport implements NbdExport {
       if (label.startsWith(ADOPT))
         return this.#host.adopt(label.slice(ADOPT.length)) ? 'ok' : 'ioError';
       if (label.startsWith(FORGET)) return await this.#forget(label.slice(FORGET.length));
-      const decoded = decodeLabel(label);
-      if (decoded instanceof JsonFault) return 'ioError';
-      this.#host.offerLabel(decoded);
-      const isWritten = await this.#host.writeLabel(label);
-      this.#host.noteLabel(decoded, isWritten);
-      return isWritten ? 'ok' : 'noSpace';
+      if (label.startsWith(VERIFY)) return await this.#verify(label.slice(VERIFY.length));
+      return await this.#writeLabel(label);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === undefined) throw error;
       return 'ioError';

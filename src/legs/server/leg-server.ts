@@ -189,6 +189,7 @@ export class LegServer {
 
   #exportLabels(): LabelExport {
     return new LabelExport(this.#data, this.#range, {
+      buffers: this.#dataPath.payloadPool,
       report: () => this.#report(),
       // The reads block this thread, which also serves the mirror.
       readLayouts: async () =>

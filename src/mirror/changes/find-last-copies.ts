@@ -131,7 +131,8 @@ export async function findLossOfTrust(
   const scope = { first, end, throttle };
   const found = looks
     ? ((await lookAlone(mirror, check, trust.leg, scope, onLook)) ??
-      (await look(check, scope, onLook)))
+      (await look(check, scope, onLook)) ??
+      (await lookOnServer(mirror, check, trust, onLook)))
     : null;
   const known = hasOthers ? await readCopies(mirror) : recordedCopies(check.definition, null);
   const copies = withFindings(known, found?.report ?? null);
@@ -190,6 +191,21 @@ async function lookAlone(
   interruption.throwIfAborted();
   if (report === null || report instanceof MirrorError) return null;
   return { report, isComplete: report.tally.skipped === 0 };
+}
+
+/** For `--source` of a mirror with a log in etcd, whose legs no check can read while it is inactive. */
+async function lookOnServer(
+  mirror: MirrorAccess,
+  { definition }: MirrorCheck,
+  { leg, regions }: Trust,
+  onProgress: CheckProgress,
+): Promise<Look | null> {
+  if (definition.log.type !== 'etcd' || regions !== null) return null;
+  const { verifyOnServer } = await import('../check/verify-on-server.ts');
+  return await verifyOnServer(definition, findLegIndex(definition, leg), {
+    interruption: mirror.caller.interruption(),
+    onProgress: (sofar) => onProgress(sofar, null),
+  });
 }
 
 /** A check that heals nothing, because the change on a leg may be deliberate. Null: it cannot run. */

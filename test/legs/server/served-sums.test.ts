@@ -76,6 +76,17 @@ test('a damaged block fails each read that touches it, and no other one', async 
   expect(Buffer.from(await client.read(AT + BLOCK, BLOCK))).toEqual(blockOf(1));
 });
 
+test('the server verifies a range on request, and refuses one that is not in its leg', async () => {
+  await serve();
+  overwrite(file, AT, 'x');
+  const control = await connect('b:leg');
+  const verify = (words: string) => control.write(0, Buffer.from(`verify ${words}\0`));
+  await verify(`0 ${AT}`);
+  await expect(verify(`0 ${SIZE}`)).rejects.toThrow(FAILS);
+  for (const words of [`1 ${SIZE}`, '-1 2', '0 0', 'x'])
+    await expect(verify(words)).rejects.toThrow('error 5');
+});
+
 test('a client that is no mirror gets EIO', async () => {
   const client = await serve('b');
   overwrite(file, AT, 'x');

@@ -276,16 +276,28 @@ describe('with a log in etcd', () => {
     expect(await first.do('events', 'm')).not.toMatch(/lost|computes/);
   });
 
-  test('a leg that is named as the source is served and copied as it is', async () => {
+  test('a leg that is named as the source is copied as it is, after a question has named its damage', async () => {
     const { legs, first } = await createCluster();
     await first.do('deactivate', 'm', '--yes');
     fileAt(legs[1].file).bytes[AT] = NEW;
     const refused = await first.run('activate', 'm', '--source', legs[1].uri);
-    expect(refused.stderr).toContain('checksums are overruled');
+    expect(refused.stderr).toContain(
+      `only ${legs[0].uri} may have the right data of 4 KiB at bytes ${AT}-${AT + BLOCK - 1}`,
+    );
+    expect(refused.stderr).not.toContain('checksums are overruled');
     expect(await coverage(first)).toEqual([SIZE, SIZE]);
     const client = await first.serve([], '--source', legs[1].uri, '--yes');
     await first.inSync();
     expect([await valueFor(client), valueIn(legs[0].file)]).toEqual([NEW, NEW]);
+  });
+
+  test('the question about a source says that its server has lost checksums', async () => {
+    const { legs, first } = await createCluster();
+    await first.do('deactivate', 'm', '--yes');
+    await rotWithoutSums(legs[0]);
+    const { stderr } = await first.run('activate', 'm', '--source', legs[0].uri);
+    expect(stderr).toContain('not all blocks could be verified');
+    expect(await coverage(first)).toEqual([0, SIZE]);
   });
 
   test('a server on a full disk goes on without checksums, says so, and begins again', async () => {
