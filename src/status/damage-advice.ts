@@ -20,6 +20,7 @@ import { type CheckReport, rangesOfRuns } from '../schema/check-report.ts';
 import { doubtedBytes, NO_DAMAGE, stopsHealing } from '../schema/damage-record.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
+import { isNbdUri } from '../schema/nbd-uri.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { actionToBringBack, formatByteRanges } from './bytes-problem.ts';
 import {
@@ -110,7 +111,7 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
   const status =
     (canRepairResumeHealing(mirror) && healingStoppedAttention(mirror.name).status) ||
     (wrong && `wrong data that is not repaired: ${wrong}`) ||
-    (unreadable && `bad sectors that are not rewritten: within ${unreadable}`);
+    (unreadable && `${nameUnreadable(online)} that are not rewritten: within ${unreadable}`);
   if (status === '') return null;
   const { check, afterRepair } = mirror;
   const lastRepair = check?.repairs && check.state === 'finished' ? check : null;
@@ -122,6 +123,12 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
   return mayBeRescued
     ? withRescue(mirror.name, { status, action: ways })
     : { status, action: ways };
+}
+
+/** The record does not say why a server has refused to read. */
+function nameUnreadable(legs: DamagedMirror['legs']): string {
+  const isServed = legs.some(({ path, damage }) => isNbdUri(path) && damage.unreadable.length > 0);
+  return isServed ? 'failed checksums or bad sectors' : 'bad sectors';
 }
 
 /** The condition stands before the first command, because some screens show only that. */

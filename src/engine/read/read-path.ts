@@ -21,6 +21,9 @@
  * is locked. Bytes that the record of damage calls wrong count as failing, without being read.
  * A write to the same bytes of the leg explains a mismatch, so the read is first repeated after it.
  *
+ * On the way back from a failover, the last resort for a block is the separated leg, although it is behind.
+ * Its data counts only if it matches a known checksum.
+ *
  * While other machines write, only the primary is sure to have their writes. Another leg is read for
  * bytes that the shared record still calls wrong on the primary, because a write would have ended that.
  */
@@ -94,6 +97,8 @@ export interface LegRead extends ReadRange {
   readonly takeoversAtStart: number;
   readonly healedBlocksAtStart: number;
   readonly errorsAtStart: number;
+  /** The leg is behind, so only a checksum can show that it has the present data. */
+  readonly needsProof: boolean;
 }
 
 export class ReadPath {
@@ -218,6 +223,8 @@ export class ReadPath {
       trust.takeovers !== operation.takeoversAtStart || this.#mayHideDamage(operation);
     if (isOutdated || has(legs.legsWithCacheLossSince(cacheLossesAtStart), leg)) {
       this.#readAgain(operation);
+    } else if (operation.needsProof && !this.#isProved(operation, sums)) {
+      this.#readAgain({ ...operation, failedLegs: union(operation.failedLegs, maskOf(leg)) });
     } else if (table?.matches(offset, sums) === false) {
       if (this.#awaitWrite(operation)) return;
       const mismatched = union(mismatch?.legs ?? NO_LEGS, maskOf(leg));
@@ -228,6 +235,11 @@ export class ReadPath {
     } else {
       this.#accept(operation);
     }
+  }
+
+  #isProved(read: LegRead, sums: Sums): boolean {
+    const { sums: table } = this.#state;
+    return table !== null && !table.hasUnknown(read) && table.matches(read.offset, sums);
   }
 
   /**
@@ -428,6 +440,7 @@ export class ReadPath {
         takeoversAtStart: this.#state.trust.takeovers,
         healedBlocksAtStart: this.#state.damage.healedBlocks,
         errorsAtStart: this.#state.damage.errorsOf(leg),
+        needsProof: has(this.#lastResorts(this.#state.geometry.regionOf(byteOffset(offset))), leg),
       }),
       request: request.id,
       leg,
@@ -440,7 +453,18 @@ export class ReadPath {
 
   #readableLegs(region: RegionIndex, failedLegs: LegMask): LegMask {
     const legs = without(this.#state.syncMap.usableLegs(region), failedLegs);
-    return legs === NO_LEGS ? without(this.#state.trust.suppliers(region), failedLegs) : legs;
+    if (legs !== NO_LEGS) return legs;
+    const suppliers = without(this.#state.trust.suppliers(region), failedLegs);
+    const isLast = suppliers === NO_LEGS && failedLegs !== NO_LEGS;
+    return isLast ? without(this.#lastResorts(region), failedLegs) : suppliers;
+  }
+
+  /** A tentative sum proves nothing. */
+  #lastResorts(region: RegionIndex): LegMask {
+    const { damage, syncMap, trust, sums } = this.#state;
+    const online = intersection(damage.separatedLegs, syncMap.onlineLegs);
+    if (online === NO_LEGS || sums === null || trust.unsettled.has(region)) return NO_LEGS;
+    return intersection(online, syncMap.behindLegs(region));
   }
 
   /**

@@ -127,6 +127,29 @@ describe('the way back from a failover', () => {
     },
   );
 
+  test.each(['SIGTERM', 'SIGKILL'] as const)(
+    'reads a rejected block from the old leg, if its checksum proves it: %s to the survivor',
+    async (signal) => {
+      const { served, local, host1, host2 } = await createSite();
+      await host1.kill();
+      await served.kill('SIGTERM');
+      await host2.do('import', 'm', served.file);
+      await (await host2.serve()).write(NEXT, blockOf(NEW));
+      await pass(UNTIL_REST_MS);
+      if (signal === 'SIGKILL') await host2.kill().then(() => host2.activate());
+      await host2.do('deactivate', 'm', '--yes');
+      for (const at of [AT, NEXT]) fileAt(served.file).bytes[at] = ROTTEN;
+      await served.start();
+      await host1.do('import', 'm', local, served.uri, '--yes');
+      const client = await host1.serve([], '--throttle', '1B/s');
+      for (const _ of ['first', 'second']) {
+        expect((await client.read(AT - BLOCK, 2 * BLOCK)).every((one) => one === RIGHT)).toBe(true);
+        await expect(client.read(NEXT, BLOCK)).rejects.toThrow();
+        await pass(1_000);
+      }
+    },
+  );
+
   test('needs no command after writes and discards, and restores all checksums', async () => {
     const site = await createSite();
     const { host1, host2 } = site;
@@ -158,6 +181,14 @@ describe('the way back from a failover', () => {
     expect((await host2.status()).checksums?.coveredBytes).toBe(SIZE);
     expect(savedBy(host2)).toEqual([]);
   });
+});
+
+test('status does not take it for granted that a served leg has bad sectors', async () => {
+  const { served, host1 } = await createSite();
+  await host1.do('deactivate', 'm', '--yes');
+  rot(served.file);
+  await host1.run('check', 'm');
+  expect((await host1.status()).attention.status).toContain('failed checksums or bad sectors');
 });
 
 describe('an import of both legs lets no checksum of a server overwrite the other leg', () => {
