@@ -96,6 +96,9 @@ export function storedDamage(damage: LegDamage = NO_DAMAGE): LegDamage | undefin
   return namesBytes(damage) || damage.failedBlocks > 0 || protectsVersion ? damage : undefined;
 }
 
+/** The record of a leg that a failover has left behind, when it is added again. */
+export const SEPARATED: LegDamage = { ...NO_DAMAGE, isSeparated: true };
+
 /** True if the only leg has gone on without the others, which may have right what it has without a checksum. */
 export const isSurvivor = (records: readonly (LegDamage | undefined)[]): boolean =>
   records.length === 1 && records[0]?.isSeparated === true;

@@ -123,7 +123,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   'a new leg inherits the count of failed blocks': {
     patches: [
       {
-        text: 'old === null ? NO_DAMAGE :',
+        text: 'old === null ? recordOfAdded(load, leg) :',
         by: 'old === null ? { ...NO_DAMAGE, failedBlocks: trust.damage.of(0).failedBlocks } :',
       },
     ],

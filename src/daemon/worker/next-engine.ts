@@ -24,7 +24,7 @@ import { DiskLog } from '../../engine/log/disk-log.ts';
 import { SyncMap } from '../../engine/trust/sync-map.ts';
 import { VOTERS_MIN } from '../../engine/trust/trust.ts';
 import { UnsettledRegions } from '../../engine/trust/unsettled-regions.ts';
-import { damageWithin, NO_DAMAGE } from '../../schema/damage-record.ts';
+import { damageWithin, type LegDamage, NO_DAMAGE, SEPARATED } from '../../schema/damage-record.ts';
 import type { EngineView } from '../../schema/status/engine-counters.ts';
 import type { TableLoad } from './worker-messages.ts';
 
@@ -55,8 +55,10 @@ export function createNextEngine(
   const unsettled = new UnsettledRegions(geometry, context.sums?.layout.blockBytes);
   const canChoose = context.sums !== null || known.length >= VOTERS_MIN;
   if (canChoose) unsettled.continueFrom(trust.unsettled);
-  const damage = known.map((old) =>
-    old === null ? NO_DAMAGE : damageWithin(trust.damage.of(old), geometry.sizeBytes),
+  const damage = known.map((old, leg) =>
+    old === null
+      ? recordOfAdded(load, leg)
+      : damageWithin(trust.damage.of(old), geometry.sizeBytes),
   );
   const knowledge: Knowledge = {
     geometry,
@@ -79,6 +81,9 @@ export function createNextEngine(
   const predecessor = { state: before.state, known, isDrained: true };
   return new Engine(engineOptions(definition, knowledge, view, context, predecessor));
 }
+
+const recordOfAdded = ({ separated }: TableLoad, leg: number): LegDamage =>
+  separated?.includes(leg) ? SEPARATED : NO_DAMAGE;
 
 /**
  * An added leg is behind everywhere. In added and extended regions only the primary is in sync, but the

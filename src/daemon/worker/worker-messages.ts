@@ -107,6 +107,8 @@ export interface TableLoad {
   readonly log: OpenDevice | null;
   /** For each leg its index in the previous table; null for an added leg. */
   readonly known: readonly (LegIndex | null)[];
+  /** The legs that the state file calls separated; see `LegDamage`. */
+  readonly separated?: readonly number[];
   /** Their devices are stand-ins, or legs of a shared log that are not connected yet. */
   readonly missing: readonly LegIndex[];
   /** A leg is a copy of the right one, so recovery writes only blocks that differ. */

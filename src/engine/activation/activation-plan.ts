@@ -30,6 +30,7 @@ import {
   damageWithin,
   heldEverywhere,
   NO_DAMAGE,
+  SEPARATED,
   withUnreadable,
 } from '../../schema/damage-record.ts';
 import type { MirrorDefinition, SyncIntent } from '../../schema/definition.ts';
@@ -292,11 +293,13 @@ export function findIntactLegs({ intact, geometry }: ActivationPlan): LegIndex[]
   );
 }
 
-/** A copy of a held or unheard leg has its version too. */
-function damageOfCopy(input: PlanInput, leg: number, { disputed, unheard }: LegDamage): LegDamage {
+/** A copy of a held, unheard or separated leg has its version too. */
+function damageOfCopy(input: PlanInput, leg: number, stored: LegDamage): LegDamage {
+  const { disputed, unheard, isSeparated } = stored;
   if (input.found[leg]?.isEmpty) return NO_DAMAGE;
   if (disputed) return { ...NO_DAMAGE, disputed };
-  return unheard && hasOwnLabel(input, leg) ? { ...NO_DAMAGE, unheard } : NO_DAMAGE;
+  if (unheard && hasOwnLabel(input, leg)) return { ...NO_DAMAGE, unheard };
+  return isSeparated ? SEPARATED : NO_DAMAGE;
 }
 
 /**

@@ -207,7 +207,9 @@ export class TableReloader {
       areStored,
     );
     const changes = this.#files.changes.next(next.definition, this.#files.stateFile.activation);
-    const load = { ...loadOf(before, next), comparesCopies, sums, changes };
+    const { legs } = this.#files.stateFile;
+    const separated = legs.flatMap(({ damage }, leg) => (damage?.isSeparated ? [leg] : []));
+    const load = { ...loadOf(before, next), comparesCopies, sums, changes, separated };
     const { logWritten } = await host.reload(load, async (resumed) => {
       try {
         await this.#recordResumed(before, next, resumed);

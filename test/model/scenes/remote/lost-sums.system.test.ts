@@ -127,6 +127,22 @@ describe('the way back from a failover', () => {
     },
   );
 
+  test.each(['active', 'inactive'])(
+    'saves it also if the %s survivor adds the old leg',
+    async (state) => {
+      const site = await createSite();
+      const { served, local, host2 } = site;
+      rot(served.file);
+      await (await failOverAfterPowerCut(site)).write(LAST, blockOf(NEW));
+      const { uri } = await new ModelLeg(local).start();
+      if (state === 'inactive') await host2.do('deactivate', 'm', '--yes');
+      await host2.do('leg', 'add', 'm', uri, '--yes');
+      if (state === 'inactive') await host2.activate();
+      await host2.inSync();
+      expect(savedBy(host2)).toEqual([[AT, BLOCK, RIGHT]]);
+    },
+  );
+
   test.each(['SIGTERM', 'SIGKILL'] as const)(
     'reads a rejected block from the old leg, if its checksum proves it: %s to the survivor',
     async (signal) => {
