@@ -42,6 +42,8 @@ export class File {
   durable = new Map<number, Buffer>();
   /** Sectors that cannot be read until they are written. */
   unreadable = new Set<number>();
+  /** Pages that fail a checksum until they are written whole. Only several-machines/rot.ts adds to them. */
+  spoiled = new Set<number>();
   /** Its path leads nowhere, and each access to the open file fails. */
   isAway = false;
   /** The pages that can be used although the disk is dead. Null: it works. */
@@ -69,6 +71,7 @@ export class File {
       cachedOfDead: this.cachedOfDead && new Set(this.cachedOfDead),
       unwritten: new Map(this.unwritten),
       unreadable: new Set(this.unreadable),
+      spoiled: new Set(this.spoiled),
       locks: new Map(),
     });
   }
@@ -194,6 +197,9 @@ export class File {
       const cached = this.bytes.subarray(page * PAGE, (page + 1) * PAGE);
       this.durable.set(page, this.unwritten.get(page) ?? Buffer.from(cached));
       this.unwritten.delete(page);
+    }
+    for (const page of this.spoiled) {
+      if (page * PAGE >= position && (page + 1) * PAGE <= end) this.spoiled.delete(page);
     }
     if (this.unreadable.size === 0) return;
     for (const sector of unitsIn(position, end, SECTOR)) this.unreadable.delete(sector);

@@ -44,4 +44,5 @@ export const KNOWN_HISTORIES = {
   'a disk that dies in a crash leaves the last write unproved': `${SUMMED} --log core; write 20k+512; kill host1; die a cold; mend`,
   'bytes that only a blank disk can read are lost': `${ETCD}; rot a 20k+512; unreadable b 20k+512; leg replace m b NEW; stop b; load 1; mend`,
   'a block stays damaged after a write to its rotten part': `${ETCD}; rot b 20k+4k; die a cold; write 20k+512; unreadable a 20k+512; mend`,
+  'a write to its rotten sector does not make a leg intact': `${ETCD}; rot a 20k+4k; unreadable b 20k+4k; write 20k+512; mend`,
 } as const;

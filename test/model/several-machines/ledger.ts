@@ -1,5 +1,5 @@
 /** Knows what each sector of the mirror may contain. A sector is filled with the number of its write. */
-import { type ByteRange, type ByteRanges, endOf, overlaps } from '../../../src/core/byte-ranges.ts';
+import { type ByteRange, endOf } from '../../../src/core/byte-ranges.ts';
 import { valueAt } from '../disasters.ts';
 import { type File, PAGE, SECTOR, unitsIn } from '../machine/files.ts';
 import { fillSector } from '../oracle.ts';
@@ -97,17 +97,16 @@ export class Ledger {
       .map(({ offset }) => offset);
   }
 
-  /** Whether each sector has its last write on one of the files, outside the `damaged` bytes of that file. */
-  hasLastWrites(legs: readonly { file: File; damaged: ByteRanges }[]): boolean {
+  /** Whether each sector has its last write on one of `files`, in a block that its checksum lets be read. */
+  hasLastWrites(files: readonly File[]): boolean {
     const isLast = ({ offset, right }: Sector, file: File): boolean => {
+      if (file.spoiled.has(Math.floor(offset / PAGE))) return false;
       const value = valueAt(file, offset);
       // Any version will do for bytes that were given up, but a blank disk has none.
       return right === null ? value !== 0 : right.every((other) => other <= value);
     };
     return this.#sectors.every((sector) =>
-      legs
-        .filter(({ damaged }) => !overlaps(damaged, { offset: sector.offset, length: SECTOR }))
-        .some(({ file }) => this.#isOn(sector, file) && isLast(sector, file)),
+      files.some((file) => this.#isOn(sector, file) && isLast(sector, file)),
     );
   }
 

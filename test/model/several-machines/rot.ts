@@ -4,8 +4,10 @@
  * docs/promises.md protects a block only while its server has a checksum for it. So rot begins only then,
  * and is taken back before a fault that costs that server its checksums. Rot that the mirror has recorded
  * stays, because the record protects the block from then on.
+ *
+ * A write to the rotten sector alone leaves its block *spoiled*: nothing tells the server that the rest is right.
  */
-import { type ByteRanges, overlaps } from '../../../src/core/byte-ranges.ts';
+import { overlaps } from '../../../src/core/byte-ranges.ts';
 import { SERVER_WATCH_EVERY_MS } from '../../../src/core/time-limits.ts';
 import type { MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
 import { type File, PAGE, SECTOR, unitsIn } from '../machine/files.ts';
@@ -43,25 +45,18 @@ export class Rot {
     const replaced = this.#replaced.get(disk) ?? new Map<number, number>();
     this.#replaced.set(disk, replaced.set(offset, file.bytes.readInt32LE(offset)));
     file.bytes.writeInt32LE(ROTTEN, offset);
+    file.spoiled.add(Math.floor(offset / PAGE));
     return true;
   }
 
-  /** The blocks that have had rot, and that the mirror records as wrong. */
-  findRecorded(disk: Disk, { legs }: MirrorStatus): ByteRanges {
-    const wrong = legs.find(({ path }) => this.#site.diskAt(path) === disk)?.damage?.wrong ?? [];
-    return [...(this.#replaced.get(disk)?.keys() ?? [])]
-      .map((offset) => ({ offset: offset - (offset % PAGE), length: PAGE }))
-      .filter((block) => overlaps(wrong, block))
-      .sort((one, other) => one.offset - other.offset);
-  }
-
-  loseSums(disks: readonly Disk[], status: MirrorStatus): void {
+  loseSums(disks: readonly Disk[], { legs }: MirrorStatus): void {
     for (const disk of disks) {
       const file = this.#site.fileOf(disk);
-      const recorded = this.findRecorded(disk, status);
+      const recorded = legs.find(({ path }) => this.#site.diskAt(path) === disk)?.damage?.wrong;
       this.#lostSumsAtMs.set(disk, this.#site.nowMs);
       for (const [offset, value] of this.#replaced.get(disk) ?? []) {
-        if (overlaps(recorded, { offset, length: SECTOR })) continue;
+        if (overlaps(recorded ?? [], { offset, length: SECTOR })) continue;
+        file.spoiled.delete(Math.floor(offset / PAGE));
         restore(file.bytes, offset, value);
         restore(file.durable.get(Math.floor(offset / PAGE)), offset % PAGE, value);
       }

@@ -10,6 +10,7 @@ import { parseRange, Violation } from '../steps.ts';
 import { Administrator } from './administrator.ts';
 import { Client, type Request } from './client.ts';
 import { Ledger } from './ledger.ts';
+import { Rot } from './rot.ts';
 import { type Disk, LOG, Site, type SiteImage } from './site.ts';
 import { LAYOUTS, type Layout, SIZE_BYTES } from './steps.ts';
 import { DELAY_MS, Truth } from './truth.ts';
@@ -83,6 +84,7 @@ export class MachinesRun {
   /** The last one. */
   status: MirrorStatus;
   readonly #client: Client;
+  readonly #rot: Rot;
   readonly #administrator: Administrator;
   /** What a request has shown after its step had ended. */
   #violation: Violation | null = null;
@@ -92,6 +94,7 @@ export class MachinesRun {
     this.status = status;
     this.truth = new Truth(site);
     this.#client = new Client(site);
+    this.#rot = new Rot(site);
     this.#administrator = new Administrator(site, this.truth);
   }
 
@@ -114,7 +117,7 @@ export class MachinesRun {
 
   readonly #onDisk: Record<string, (disk: Disk, argument: string) => unknown> = {
     die: (disk, how) => {
-      this.truth.rot.loseSums([disk], this.status);
+      this.#rot.loseSums([disk], this.status);
       if (!this.truth.isDead(disk)) this.site.fileOf(disk).die(how !== 'cold');
       this.truth.disturb([disk], DELAY_MS.deadDisk);
     },
@@ -126,7 +129,7 @@ export class MachinesRun {
       this.truth.disturb([disk], DELAY_MS.deadDisk);
     },
     rot: (disk, range) => {
-      const hasBegun = this.truth.rot.begin(disk, parseRange(range).offset, this.status);
+      const hasBegun = this.#rot.begin(disk, parseRange(range).offset, this.status);
       if (hasBegun) this.truth.disturb([disk], DELAY_MS.deadDisk);
     },
     stop: async (disk) => {
@@ -140,7 +143,7 @@ export class MachinesRun {
     },
     kill: (disk) => {
       if (!this.site.hasServer(disk)) return;
-      this.truth.rot.loseSums([disk], this.status);
+      this.#rot.loseSums([disk], this.status);
       this.truth.disturb([disk], this.#silenceMs);
       this.site.stopServer(disk, 'SIGKILL');
     },
@@ -188,7 +191,7 @@ export class MachinesRun {
     if (servingHost === null || (!isShared && host === servingHost)) {
       this.truth.ledger.mayHaveLostUnflushed();
     }
-    this.truth.rot.loseSums(this.#disksIn(host), this.status);
+    this.#rot.loseSums(this.#disksIn(host), this.status);
     this.site.switchOff(host);
     this.truth.loseCaches(this.#disksIn(host));
     this.truth.disturb(this.#disksIn(host), this.#silenceMs);
@@ -238,7 +241,7 @@ export class MachinesRun {
     await this.#administrator.mendMachines();
     await this.#endClient();
     await this.#administrator.convert();
-    this.truth.rot.loseSums(members, this.status);
+    this.#rot.loseSums(members, this.status);
   }
 
   async #observe(): Promise<void> {

@@ -8,7 +8,7 @@ import type { MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
 import { ETCD_HOST } from '../machine/network.ts';
 import { Violation } from '../steps.ts';
 import { Ledger } from './ledger.ts';
-import { hasRot, Rot } from './rot.ts';
+import { hasRot } from './rot.ts';
 import type { Disk, Site } from './site.ts';
 
 /** How long each event may delay a request. docs/failures.md and docs/cluster.md promise these times. */
@@ -24,7 +24,6 @@ export const DELAY_MS = {
 
 export class Truth {
   readonly ledger = new Ledger();
-  readonly rot: Rot;
   /** The legs of the mirror, by its last status. */
   members: readonly Disk[];
   readonly #site: Site;
@@ -43,7 +42,6 @@ export class Truth {
   /** The mirror is ok. */
   constructor(site: Site) {
     this.#site = site;
-    this.rot = new Rot(site);
     this.members = [...site.disks];
     this.#intact = new Set(site.disks);
   }
@@ -90,7 +88,7 @@ export class Truth {
     const { network } = this.#site.machine;
     const isReached = !disk.isServed || (this.#site.hasServer(disk) && !network.isCut(disk.host));
     const file = this.#site.fileOf(disk);
-    const hasBadSectors = file.unreadable.size > 0 || hasRot(file);
+    const hasBadSectors = file.unreadable.size > 0 || file.spoiled.size > 0 || hasRot(file);
     return isReached && !network.isOff(disk.host) && !this.isDead(disk) && !hasBadSectors;
   }
 
@@ -146,23 +144,16 @@ export class Truth {
   }
 
   #findLacking(): number[] {
-    return this.ledger.findLacking(this.#living.map((disk) => this.#site.fileOf(disk)));
+    return this.ledger.findLacking(this.#livingFiles);
   }
 
-  get #living(): Disk[] {
-    return this.members.filter((disk) => !this.isDead(disk));
+  get #livingFiles() {
+    return this.members.filter((disk) => !this.isDead(disk)).map((disk) => this.#site.fileOf(disk));
   }
 
-  /**
-   * Whether the disks that are not dead have them all. A checksum rules out what came before. A block still
-   * counts as damaged after a write to its rotten part, because nothing tells the mirror which part that was.
-   */
-  #hasLastWrites(status: MirrorStatus): boolean {
-    const legs = this.#living.map((disk) => ({
-      file: this.#site.fileOf(disk),
-      damaged: this.rot.findRecorded(disk, status),
-    }));
-    return this.ledger.hasLastWrites(legs);
+  /** Whether the disks that are not dead have them all. A checksum rules out what came before. */
+  get #hasLastWrites(): boolean {
+    return this.ledger.hasLastWrites(this.#livingFiles);
   }
 
   #refuseDestroyed(): void {
@@ -181,9 +172,8 @@ export class Truth {
     }
   }
 
-  #refuseAlarm(status: MirrorStatus, host: string): void {
-    const { verdict, lostRanges } = status;
-    if (verdict.safety === 'lost' && lostRanges.length === 0 && this.#hasLastWrites(status)) {
+  #refuseAlarm({ verdict, lostRanges }: MirrorStatus, host: string): void {
+    if (verdict.safety === 'lost' && lostRanges.length === 0 && this.#hasLastWrites) {
       throw new Violation('alarm', `"${verdict.text}", but each byte is on a leg`);
     }
     const { intact } = this;
