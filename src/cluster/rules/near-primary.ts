@@ -71,7 +71,7 @@ export class NearPrimary {
     if (engine.persistentState.primary === session.primary) return;
     // The engine has refused, because the leg has failed during the transaction. So the log follows the engine,
     // as after any failure of its primary. A new session would have to wait for the server of that leg.
-    if (!(yield* this.#state.write(engine.persistentState))) yield* session.stop('primaryMoved');
+    if (!(yield* this.#state.moveBack(engine.persistentState))) yield* session.stop('primaryMoved');
   }
 
   #nearerLegs(snapshot: Answer): LegMask {

@@ -12,7 +12,15 @@
 import { PRIMARY_MOVE_MS_MAX } from '../../core/time-limits.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { PersistentState } from '../../engine/effect.ts';
-import { has, type LegMask, legsOf, maskOf, NO_LEGS, without } from '../../engine/leg-mask.ts';
+import {
+  has,
+  type LegMask,
+  legsOf,
+  maskOf,
+  NO_LEGS,
+  union,
+  without,
+} from '../../engine/leg-mask.ts';
 import type { RunLegs } from '../../engine/log/dirty-log.ts';
 import {
   findRestartedLegs,
@@ -68,6 +76,11 @@ export class StateRecord {
     if (session.now - this.#refusedAt > PRIMARY_MOVE_MS_MAX) yield* session.stop('primaryMoved');
     yield* session.pause();
     return false;
+  }
+
+  /** Like `write`, for a state that the engine has not asked to store. It may still rely on each debt. */
+  moveBack(state: PersistentState): Progress<boolean> {
+    return this.write({ ...state, missing: union(state.missing, this.#debts) });
   }
 
   *#writeDebts(missing: LegMask): Progress<void> {
