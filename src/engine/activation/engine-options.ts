@@ -277,7 +277,7 @@ function awaitsSums(start: ActivationStart, region: ByteRange, tentative: ByteRa
 
 /**
  * Intact ranges are coarse, so a leg can go out of sync in a region that differs, in which it has missed nothing.
- * It is held there. Where tentative sums may yet decide, it is only unheard, and held if they do not.
+ * It is held there. If it is at hand, and tentative sums may yet decide, it is held only if they do not.
  */
 function keepDiffering(
   start: ActivationStart,
@@ -299,9 +299,8 @@ function keepDiffering(
   const keep = (range: ByteRange): void => {
     for (const leg of legsOf(without(others, withoutData))) {
       const record = damage[leg] ?? NO_DAMAGE;
-      damage[leg] = awaitsSums(start, range, tentative)
-        ? withUnheard(record, [range])
-        : withHeld(record, range);
+      const isCompared = awaitsSums(start, range, tentative) && !absent.includes(leg);
+      damage[leg] = isCompared ? withUnheard(record, [range]) : withHeld(record, range);
     }
   };
   for (const { first, count, value } of valueRuns(missing)) {
