@@ -46,9 +46,13 @@ export async function verifyOnServer(
   return { report, isComplete: !(isComplete instanceof MirrorError) && isComplete };
 }
 
+/** Each question is a round trip, so a rejected piece is halved. */
 async function* rejectedBlocks(piece: ByteRange, isRejected: Verifier): AsyncGenerator<ByteRange> {
   if (!(await isRejected(piece))) return;
-  for (const block of unitsOf(piece, SUM_BLOCK_BYTES)) {
-    if (await isRejected(block)) yield block;
+  if (piece.length <= SUM_BLOCK_BYTES) {
+    yield piece;
+    return;
   }
+  const halfBytes = 2 ** (Math.ceil(Math.log2(piece.length)) - 1);
+  for (const half of unitsOf(piece, halfBytes)) yield* rejectedBlocks(half, isRejected);
 }
