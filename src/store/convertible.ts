@@ -7,7 +7,7 @@ import { type Advice, command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import type { FoundLeg, LegJudgement } from '../engine/identity/judge-leg.ts';
 import { examineLegs, faultsIn } from '../legs/examine-legs.ts';
-import { type LegDamage, storedDamage } from '../schema/damage-record.ts';
+import { type LegDamage, namesBytes } from '../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 
 export interface ProvedLeg {
@@ -55,7 +55,9 @@ export function refuseUnequal(
   if (!isInSync || definition.legs.some(({ stage, offline }) => stage ?? offline)) {
     throw notReadyError(definition, 'has a leg that is offline or not in sync');
   }
-  if (isDoubted || damage.some((one) => one && storedDamage({ ...one, failedBlocks: 0 }))) {
+  const namesVersions = (one: LegDamage | undefined): boolean =>
+    one !== undefined && (namesBytes(one) || (one.disputed ?? one.unheard) !== undefined);
+  if (isDoubted || damage.some(namesVersions)) {
     throw notReadyError(definition, 'has bytes that are damaged, or may differ between its legs');
   }
 }

@@ -37,7 +37,7 @@ import { maskOfLegs } from '../engine/leg-mask.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import { joinLosses } from '../legs/examine-legs.ts';
 import { heldLeg } from '../legs/local-or-remote.ts';
-import { isSurvivor, type LegDamage, NO_DAMAGE, SEPARATED } from '../schema/damage-record.ts';
+import { type LegDamage, NO_DAMAGE, SEPARATED } from '../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import { isSameLeg, keepsOneLeg } from '../schema/definition.ts';
 import type { LegRecord } from '../schema/recorded-state.ts';
@@ -268,7 +268,7 @@ export function nextStateFile(
     next.legs.some((leg, index) => previous[index] === null && isSameLeg(leg, place));
   const { legs } =
     change.change === 'moveLeg' ? withSecondPlace(stateFile, change.leg, change.to) : stateFile;
-  const damage = isSurvivor(stateFile.legs.map((record) => record.damage)) ? SEPARATED : undefined;
+  const damage = stateFile.legs[stateFile.primary]?.damage?.isSeparated ? SEPARATED : undefined;
   const newRecord = (place: LegPlace): LegRecord => {
     const former = formerCopies.find((one) => isSameLeg(one, place));
     return {

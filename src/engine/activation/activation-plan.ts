@@ -297,9 +297,9 @@ export function findIntactLegs({ intact, geometry }: ActivationPlan): LegIndex[]
 function damageOfCopy(input: PlanInput, leg: number, stored: LegDamage): LegDamage {
   const { disputed, unheard, isSeparated } = stored;
   if (input.found[leg]?.isEmpty) return NO_DAMAGE;
-  if (disputed) return { ...NO_DAMAGE, disputed };
-  if (unheard && hasOwnLabel(input, leg)) return { ...NO_DAMAGE, unheard };
-  return isSeparated ? SEPARATED : NO_DAMAGE;
+  const record = isSeparated ? SEPARATED : NO_DAMAGE;
+  if (disputed) return { ...record, disputed };
+  return unheard && hasOwnLabel(input, leg) ? { ...record, unheard } : record;
 }
 
 /**

@@ -440,7 +440,7 @@ export class ReadPath {
         takeoversAtStart: this.#state.trust.takeovers,
         healedBlocksAtStart: this.#state.damage.healedBlocks,
         errorsAtStart: this.#state.damage.errorsOf(leg),
-        needsProof: has(this.#lastResorts(this.#state.geometry.regionOf(byteOffset(offset))), leg),
+        needsProof: this.#isLastResort(leg, range),
       }),
       request: request.id,
       leg,
@@ -457,6 +457,11 @@ export class ReadPath {
     const suppliers = without(this.#state.trust.suppliers(region), failedLegs);
     const isLast = suppliers === NO_LEGS && failedLegs !== NO_LEGS;
     return isLast ? without(this.#lastResorts(region), failedLegs) : suppliers;
+  }
+
+  #isLastResort(leg: LegIndex, range: ReadRange): boolean {
+    if (!has(this.#state.damage.separatedLegs, leg)) return false;
+    return this.#state.regionsOf(range).some((region) => has(this.#lastResorts(region), leg));
   }
 
   /** A tentative sum proves nothing. */

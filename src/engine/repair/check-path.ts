@@ -333,13 +333,13 @@ export class CheckPath {
     this.#state.legs.proven = NO_LEGS;
     const { compared, skipped, partial = 0 } = this.#tally;
     const isComplete = compared + skipped >= this.#state.geometry.regionCount;
+    const trusted = this.#request?.repairFrom ?? null;
     if (event === 'checkFinished' && isComplete) this.#state.damage.restartCounts();
     if (event === 'checkFinished' && isComplete && skipped + partial === 0) {
-      this.#state.trust.noteCompleteCheck();
+      this.#state.trust.noteCompleteCheck(trusted);
       this.#stateWriter.writeSoon();
     }
     const { mismatches } = this.#state.trust;
-    const trusted = this.#request?.repairFrom ?? null;
     if (event === 'checkFinished' && trusted !== null) this.#state.damage.acceptErrors(trusted);
     this.#emit(event);
     if (this.#hadUncompared && !mismatches.hasUncompared) this.#state.members.reportIfInSync();

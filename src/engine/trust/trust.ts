@@ -431,8 +431,12 @@ export class Trust {
     this.#awaitsCheck ||= this.#mismatches.isUncompared(region);
   }
 
-  /** A check has verified each block of each leg. It ends `awaitsCheck`, unless it has left some wrong. */
-  noteCompleteCheck(): void {
+  /**
+   * A check has verified each block of each leg. It ends `awaitsCheck`, unless it has left some wrong.
+   * `named`: the leg that the administrator has declared right, if any.
+   */
+  noteCompleteCheck(named: LegIndex | null): void {
+    if (named !== null) this.#join(maskOf(named));
     const whole = { offset: 0, length: this.#geometry.sizeBytes };
     this.#awaitsCheck &&= this.#damage.doubtedIn(whole) !== NO_LEGS;
   }
@@ -503,15 +507,18 @@ export class Trust {
 
   /**
    * Call it after a flush. Legs that are not stale are intact everywhere again, and those that are also in
-   * sync are no longer unheard or separated.
+   * sync are no longer unheard, nor separated if they are several.
    */
   sweep(): void {
     const current = without(this.#map.allLegs, this.staleLegs);
     this.#intact?.renew(current);
     const equal = without(current, this.#map.incompleteLegs);
     this.#damage.change(equal, (one) => (one.unheard ? { ...one, unheard: undefined } : one));
-    const joined = hasSeveral(this.#map.allLegs) ? equal : NO_LEGS;
-    this.#damage.change(joined, (one) =>
+    if (hasSeveral(equal)) this.#join(equal);
+  }
+
+  #join(legs: LegMask): void {
+    this.#damage.change(legs, (one) =>
       one.isSeparated ? { ...one, isSeparated: undefined } : one,
     );
   }

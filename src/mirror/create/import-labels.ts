@@ -315,7 +315,7 @@ function describeDamage(legs: readonly LabelledLeg[], newest: LegLabel): string 
   const isDamaged = newest.protections !== undefined && mayHaveDamage(newest.protections);
   if (!isDamaged || stale.length === 0) return null;
   const paths = stale.map(({ leg }) => leg.path).join(' and ');
-  return `the newest data has damaged or lost bytes, which ${paths} may have right; the resync keeps that version only where a checksum shows the damage`;
+  return `the newest data has damaged, lost or disputed bytes, which ${paths} may have right; the resync keeps that version only where a checksum shows the damage`;
 }
 
 /** Refuses the legs that the first activation would leave out, because they would then miss writes. */

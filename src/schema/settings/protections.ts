@@ -151,7 +151,7 @@ export function restoreProtections(
   names.delete(SURVIVOR);
   if (names.delete(DAMAGE)) {
     const text =
-      'the mirror had damaged or lost bytes, and the labels do not say which; reads may return them without an error, so compare your files with a backup';
+      'the mirror had damaged or lost bytes, or legs that differed, and the labels do not say which; reads may return them without an error, so compare your files with a backup';
     notices.push({ path: DAMAGE, text });
   }
   if (names.delete(MIXED)) {

@@ -143,6 +143,43 @@ describe('the way back from a failover', () => {
     },
   );
 
+  test('saves it also if the survivor has added the old leg in vain before', async () => {
+    const site = await createSite();
+    const { served, local, host2 } = site;
+    rot(served.file);
+    const client = await failOverAfterPowerCut(site);
+    const old = await new ModelLeg(local).start();
+    await host2.do('recovery', 'pause', 'm');
+    await host2.do('leg', 'add', 'm', old.uri, '--yes');
+    await client.write(0, blockOf(NEW));
+    await old.kill('SIGTERM');
+    await pass(60_000);
+    await host2.do('leg', 'remove', 'm', '1', '--yes');
+    await host2.do('check', 'm');
+    await old.start();
+    await host2.do('leg', 'add', 'm', old.uri, '--yes');
+    await host2.do('recovery', 'resume', 'm');
+    await host2.inSync();
+    expect(savedBy(host2)).toEqual([[AT, BLOCK, RIGHT]]);
+  });
+
+  test('lets checks compute checksums again after the repair that `set checksums=on` advises', async () => {
+    const site = await createSite();
+    const { host2 } = site;
+    await failOverAfterPowerCut(site);
+    const renew = async () => {
+      await host2.do('set', 'm', 'checksums=off', '--yes');
+      const { stdout, stderr } = await host2.run('set', 'm', 'checksums=on');
+      await pass(60_000);
+      return `${stdout}${stderr}`;
+    };
+    expect(await renew()).toContain('mirrorctl check m --repair --from 0');
+    await host2.do('check', 'm', '--repair', '--from', '0', '--yes');
+    await pass(1_000);
+    expect(await renew()).toContain('a check has started');
+    expect((await host2.status()).checksums?.coveredBytes).toBe(SIZE);
+  });
+
   test.each(['SIGTERM', 'SIGKILL'] as const)(
     'reads a rejected block from the old leg, if its checksum proves it: %s to the survivor',
     async (signal) => {
