@@ -199,6 +199,8 @@ function findWays(
   const repair = actionToRepair(name);
   const elsewhere = withoutBytes(doubted, open);
   if (!mirror.hasSums && elsewhere.length > 0) return findWaysWithoutSums(mirror, elsewhere);
+  const unproved = commonBytes(elsewhere, leftUndecided(mirror, lastRepair));
+  if (unproved.length > 0) return findWaysWithoutSums(mirror, unproved);
   if (open.length === 0 || online.some(isHealable)) {
     // The legs that the record does not name may differ among themselves.
     const choose = step(
@@ -215,6 +217,12 @@ function findWays(
   const wrong = commonBytes(doubted, open);
   if (wrong.length === 0) return [repair];
   return thenKeepPrimary(mirror, wrong, first, lastRepair !== null);
+}
+
+/** The bytes of mismatches that no checksum has judged in a repair, for example because the sums were lost. */
+function leftUndecided({ regionSizeBytes }: DamagedMirror, repair: CheckReport | null): ByteRanges {
+  const differing = rangesOfRuns(repair?.differing ?? [], regionSizeBytes);
+  return withoutBytes(differing, joinRanges(repair?.damage ?? []));
 }
 
 function thenKeepPrimary(
@@ -252,7 +260,7 @@ function findWaysWithoutSums(mirror: DamagedMirror, wrong: ByteRanges): Step[] {
 
 /** Among several legs the administrator chooses, because a stored record may be the result of a vote. */
 function actionFromSoundLeg(
-  { name, legs, primary, hasServedSums, regionSizeBytes }: DamagedMirror,
+  { name, legs, primary, hasSums, hasServedSums, regionSizeBytes }: DamagedMirror,
   wrong: ByteRanges,
   regions: string,
 ): Step | null {
@@ -261,12 +269,12 @@ function actionFromSoundLeg(
   const sound = legs.flatMap(({ isOnline, current, damage }, leg) =>
     isOnline && overlaps(current, copied) && !overlaps(namedBytes(damage), copied) ? [leg] : [],
   );
-  if (!hasServedSums || sound.length === 0) return null;
+  if (!(hasSums || hasServedSums) || sound.length === 0) return null;
   const words = sound.map((leg) => wordForLeg(legs, leg));
   const sentence = `to copy from ${words.join(' or ')}, where no damage is known: `;
   if (sound.length > 1) return step(sentence, ...actionToChooseLeg(name, regions).commands);
   const repair = command`mirrorctl check ${name} --repair --from ${words} --regions ${regions}`;
-  if (sound.includes(primary)) return step(sentence, repair);
+  if (sound.includes(primary) || !hasServedSums) return step(sentence, repair);
   // A mirror that several machines serve is repaired only from its primary.
   return step(sentence, command`mirrorctl leg set ${name} ${words} --primary`, repair);
 }
