@@ -142,7 +142,7 @@ function savedRows(differences: readonly Difference[]): Row[] {
     if (command === null) return [['saved', `in ${file}, which no longer exists`]];
     const place = host === null ? '' : ` on ${host}`;
     return [
-      ['saved', `what was overwritten may be newer; to unpack it${place}:`],
+      ['saved', `what was overwritten may be right; to unpack it${place}:`],
       ['', command],
     ];
   });
