@@ -25,5 +25,6 @@ export function findStaleBytes(state: MirrorState, leg: LegIndex): ByteRanges {
     .filter((region) => isLastResort(syncMap, region, leg));
   const behind = joinRanges(regions.map((region) => state.rangeOf(region)));
   const open = withoutBytes(commonBytes(badBytes.unreadable, behind), badBytes.ruledOutOn(leg));
-  return withoutBytes(open, damage.of(leg).wrong);
+  // Legs are read in whole blocks, so a part of a block would be unreadable again as soon as it was taken.
+  return withoutBytes(open, state.blocksOf(damage.of(leg).wrong));
 }

@@ -45,4 +45,5 @@ export const KNOWN_HISTORIES = {
   'bytes that only a blank disk can read are lost': `${ETCD}; rot a 20k+512; unreadable b 20k+512; leg replace m b NEW; stop b; load 1; mend`,
   'a block stays damaged after a write to its rotten part': `${ETCD}; rot b 20k+4k; die a cold; write 20k+512; unreadable a 20k+512; mend`,
   'a write to its rotten sector does not make a leg intact': `${ETCD}; rot a 20k+4k; unreadable b 20k+4k; write 20k+512; mend`,
+  'no part of a rotten block is to be taken from a stale leg': `${ETCD}; rot b 0+4k; rot a 0+4k; first-step; write 0+512; kill b; mend`,
 } as const;

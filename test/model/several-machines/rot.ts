@@ -55,10 +55,11 @@ export class Rot {
       const recorded = legs.find(({ path }) => this.#site.diskAt(path) === disk)?.damage?.wrong;
       this.#lostSumsAtMs.set(disk, this.#site.nowMs);
       for (const [offset, value] of this.#replaced.get(disk) ?? []) {
-        if (overlaps(recorded ?? [], { offset, length: SECTOR })) continue;
-        file.spoiled.delete(Math.floor(offset / PAGE));
+        const page = Math.floor(offset / PAGE);
+        if (overlaps(recorded ?? [], { offset: page * PAGE, length: PAGE })) continue;
+        file.spoiled.delete(page);
         restore(file.bytes, offset, value);
-        restore(file.durable.get(Math.floor(offset / PAGE)), offset % PAGE, value);
+        restore(file.durable.get(page), offset % PAGE, value);
       }
     }
   }
