@@ -196,9 +196,7 @@ export class StateWriter {
   #storeSumsFirst(next: PersistentState, write: (state: PersistentState) => void): void {
     const { sums, isReadOnly } = this.#state;
     const before = this.#summedDamage;
-    const changed = next.damage.flatMap(({ wrong }, leg) =>
-      wrong === before[leg]?.wrong ? NO_BYTES : wrong,
-    );
+    const changed = next.damage.flatMap((record, leg) => relyOnSums(record, before[leg]));
     const mayClearLeg =
       this.#written === null || without(this.#written.missing, next.missing) !== NO_LEGS;
     const needsSums = changed.length > 0 || (next.differsInFreeSpace === true && mayClearLeg);
@@ -254,6 +252,13 @@ export class StateWriter {
     if (isDurable && !this.isUpToDate) this.#nextCallbacks = callbacks.concat(this.#nextCallbacks);
     else for (const callback of callbacks) callback(isDurable);
   }
+}
+
+/** The bytes of a record whose sums must be stored before it. An unheard leg would be held where they are lost. */
+function relyOnSums({ wrong, unheard }: LegDamage, before: LegDamage | undefined): ByteRanges {
+  const isNew = unheard !== undefined && unheard !== before?.unheard;
+  const added = isNew ? withoutBytes(unheard, before?.unheard ?? NO_BYTES) : NO_BYTES;
+  return wrong === before?.wrong ? added : [...wrong, ...added];
 }
 
 /** True if `written` names at least the damage of `current`. */

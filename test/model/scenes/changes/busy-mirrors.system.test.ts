@@ -160,7 +160,8 @@ class Scene {
     const wanted = content.subarray(0, SIZE_BYTES);
     const hasAll = (leg: string) =>
       contentOf(this.#disks.get(leg)).subarray(0, wanted.length).equals(wanted);
-    expect(legs.map((leg) => leg.path).filter((leg) => !hasAll(leg))).toEqual([]);
+    // A new leg that has taken over reads as zeroes in its free space, but gets them in the background.
+    await poll(() => legs.map((leg) => leg.path).filter((leg) => !hasAll(leg))).toEqual([]);
   }
 }
 
@@ -298,9 +299,15 @@ interface Variant {
   readonly crashes: boolean;
 }
 
+const HAVE_FAILED: Record<string, Variant> = {
+  'recovering from a crash: turn checksums on': { kind: 'three legs', crashes: true },
+  'filling free space: remove the primary': { kind: 'a core log', crashes: false },
+};
+
 /**
  * The full run has all variants. The usual run tries each change in one state and variant, which depend
- * on the seed. It also grows a mirror with checksums in each state, because that changes the most tables.
+ * on the seed. It also grows a mirror with checksums in each state, because that changes the most tables,
+ * and has the variants that have failed.
  */
 function variantsOf(state: string, change: string): Variant[] {
   const all = Object.entries(KINDS)
@@ -308,6 +315,8 @@ function variantsOf(state: string, change: string): Variant[] {
     .flatMap(([kind]) => [false, true].map((crashes) => ({ kind, crashes })));
   if (!IS_SAMPLE) return all;
   if (change === 'grow') return [{ kind: 'checksums', crashes: false }];
+  const failed = HAVE_FAILED[`${state}: ${change}`];
+  if (failed !== undefined) return [failed];
   const states = Object.keys(STATES);
   const turn = Object.keys(CHANGES).indexOf(change) + SEED;
   return state === states[turn % states.length] ? [all[turn % all.length]] : [];
