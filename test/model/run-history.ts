@@ -285,6 +285,8 @@ export class Run {
     if (losesPower) this.#succession.crashVersions.releaseUnflushed();
     this.#machine.kernel.crash(losesPower);
     this.#oracle.crashed(losesPower, wasIdle);
+    // It was advised for a mirror that is running.
+    this.advisedWait = [];
   }
 
   async #administer(step: Step): Promise<Ending> {
