@@ -54,6 +54,10 @@ test.each([
   await expectToPass(`${CREATE}; ${JOB}; ${steps}; ${DAY}; count 1`.split('; '));
 });
 
+test('a backup with a block that no leg had right can be restored', async () => {
+  await expectToPass(['create m a b --log core', 'rot 32', 'deactivate m | yes', 'start', JOB]);
+});
+
 test.each([
   [
     '--source continues the line',

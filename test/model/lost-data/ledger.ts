@@ -63,6 +63,10 @@ export class Ledger {
     this.#rotten.add(number);
   }
 
+  get hasRot(): boolean {
+    return this.#rotten.size > 0;
+  }
+
   dropSums(): void {
     this.#summed.clear();
   }

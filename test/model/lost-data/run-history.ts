@@ -331,7 +331,9 @@ class Run {
     reader.kernel.boot({ ...image, files }, 0);
     const words = ['backup', 'restore', directory, 'restored', '--at', name];
     const { exitCode, stderr } = await new Session(reader).finish(reader.start(words, null));
-    if (exitCode !== EXIT.ok) throw new Violation('backup', stderr);
+    // A backup names the blocks that no leg had right.
+    const isDoubtful = exitCode === EXIT.findings && this.ledger.hasRot;
+    if (exitCode !== EXIT.ok && !isDoubtful) throw new Violation('backup', stderr);
     return contentOf(reader.kernel.require('restored'));
   }
 }
