@@ -145,5 +145,7 @@ export function findSyncState({ state }: Engine, unflushedLegs: LegMask = NO_LEG
     online: legsOf(syncMap.onlineLegs),
     inSync: legsOf(without(syncMap.onlineLegs, incomplete)),
     current: legsOf(without(syncMap.onlineLegs, state.trust.staleLegs)),
+    keepsPrimary:
+      state.trust.differsInFreeSpace && has(legs.withoutErrors(syncMap.onlineLegs), legs.primary),
   };
 }

@@ -98,6 +98,11 @@ export interface LegSyncState {
   readonly inSync: readonly LegIndex[];
   /** The online legs that have missed no write, and so may take over. Absent: the same as `inSync`. */
   readonly current?: readonly LegIndex[] | undefined;
+  /**
+   * The primary works, and a leg that is not in sync may have a stranger's bytes in free space. A restart
+   * would show them (free-space/foreign-bytes.ts), so such a leg takes over only at `leg fail`.
+   */
+  readonly keepsPrimary?: boolean | undefined;
 }
 
 /**
@@ -318,18 +323,19 @@ function choosePrimary(
   definition: MirrorDefinition,
   change: MirrorChange,
   legs: readonly LegDefinition[],
-  { primary, online, inSync, current }: LegSyncState,
+  syncState: LegSyncState,
 ): LegIndex {
+  const { primary, online, inSync } = syncState;
   const { legs: before, handleErrors } = definition;
   const previous = previousLegs({ legs: before }, { legs });
-  const inUse = (some: readonly LegIndex[] = []) =>
+  const inUse = (some: readonly LegIndex[]) =>
     some
       .map((leg) => previous.indexOf(leg))
       .filter((at) => at >= 0 && legs[at]?.offline === undefined);
   const [remaining = -1] = inUse([primary]);
   // `leg clear` keeps the primary without the checks below: the leg that returns may be the only one in sync.
   if (change.change === 'clearLeg' && remaining >= 0) return legIndex(remaining);
-  const complete = [...inUse(inSync), ...inUse(current)];
+  const complete = inUse(findHeirs(change, syncState));
   if (change.change === 'setPrimary') return promoteLeg(definition, change.leg, online, complete);
   // An unconfirmed leg may read differently, so it takes over only if it must.
   const candidates = remaining < 0 ? complete : inUse(inSync);
@@ -340,6 +346,14 @@ function choosePrimary(
     throw noLegInSync(definition, change, online);
   if (change.change === 'failLeg' && remaining < 0 && !handleErrors) throw fixedPrimary(change.leg);
   return legIndex(remaining >= 0 ? remaining : (failoverTarget as number));
+}
+
+/** The legs that `change` may make the primary, the best ones first. */
+function findHeirs(
+  { change }: MirrorChange,
+  { inSync, current = [], keepsPrimary }: LegSyncState,
+): readonly LegIndex[] {
+  return keepsPrimary && change !== 'failLeg' ? inSync : [...inSync, ...current];
 }
 
 function promoteLeg(

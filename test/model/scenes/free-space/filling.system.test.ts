@@ -306,6 +306,29 @@ test('leg replace keeps the old disk until the new one is equal in free space, t
   expect((await mirror.status()).legs).toHaveLength(2);
 });
 
+test.each(['leg remove m 0 --yes', 'leg set m 1 --primary'])(
+  '%s waits until a restart cannot show what the filling disk had before',
+  async (line) => {
+    const mirror = await formatted();
+    const refused = await mirror.run(...line.split(' '));
+    expect(refused.stderr).toMatch(/\[LEG_NEEDED\].* mirrorctl wait m --until in-sync$/);
+    const content = await mirror.read();
+    await mirror.do('recovery', 'throttle', 'm', '100%');
+    await mirror.do('wait', 'm', '--until', 'in-sync');
+    await mirror.do(...line.split(' '));
+    await mirror.do('deactivate', 'm');
+    await mirror.activate();
+    expect((await mirror.read()).equals(content)).toBe(true);
+  },
+);
+
+test('leg fail takes a dying primary out during the fill', async () => {
+  const mirror = await formatted();
+  await mirror.do('leg', 'fail', 'm', '0', '--yes');
+  await mirror.do('leg', 'remove', 'm', '0', '--yes');
+  await mirror.expectCleanEnd([mirror.disks[1]]);
+});
+
 test('a leg that is added during the fill is not called complete before it has the data', async () => {
   const mirror = await formatted();
   const added = usedDisk();
