@@ -54,8 +54,8 @@ for (const release of SERVING_RELEASES) {
         const bytes = await client.read(0, REPORT_BYTES).finally(() => client.close());
         const [report = ''] = Buffer.from(bytes).toString().split('\0');
         const stored = readFileSync(path.join(mirror.directory, `${leg}.report.json`), 'utf8');
-        // These two describe the disk of the machine.
-        const { diskCount, fileSpace, ...lasting } = JSON.parse(stored);
+        // These describe the disk of the machine.
+        const { diskCount, diskShowsAllWork, fileSpace, ...lasting } = JSON.parse(stored);
         // This one describes the process of the server.
         const { mayHaveLostCache, ...found } = lasting.found;
         expect(JSON.parse(report)).toMatchObject({ ...lasting, found });
