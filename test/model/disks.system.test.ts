@@ -186,6 +186,13 @@ test('a visit of a served disk is noticed after a restart of its server', async 
   expect((await replay(machine, history.split('; '))).violation).toBeNull();
 });
 
+test('the owner can choose between two visited disks, although a third one is only stale', async () => {
+  const history =
+    'disks sata 3; restart c a; activate m --detach; unplug a; sleep 0.5; write 512+512; unplug c; ' +
+    'sleep 3; visit c 0+4k; deactivate m; visit a 0+4k; mend 1';
+  expect((await replay(machine, history.split('; '))).violation).toBeNull();
+});
+
 test.each([1, 2, 3])('the random history of seed %i breaks no rule', async (seed) => {
   const outcome = await runDisksSeed(machine, seed);
   expect(outcome.violation && describeOutcome(outcome)).toBeNull();

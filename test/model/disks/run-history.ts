@@ -575,7 +575,10 @@ export class Run {
     const hasAll = ({ label }: Member): boolean =>
       this.#ledger.findLost([bay.contentOf(label)]) === null;
     const complete = [...new Set([...this.#lastServing, ...bay.members])].filter(hasAll);
-    return complete.some(isUnvisited) ? complete.filter(isUnvisited) : complete;
+    if (!complete.some(isUnvisited)) return complete;
+    // If all disks with the newest writes were visited, the ledger has admitted their data.
+    const admitted = this.#lastServing.some(isUnvisited) ? [] : this.#lastServing.filter(hasAll);
+    return [...complete.filter(isUnvisited), ...admitted];
   }
 
   #prefersWrong(words: readonly string[], right: readonly Member[]): boolean {
