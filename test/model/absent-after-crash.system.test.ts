@@ -151,7 +151,8 @@ test('only the state file calls that leg unheard, and only until the release is 
 test.each(['sleep 1', 'deactivate m'])(
   'leg remove asks for a leg that was away: %s',
   async (then) => {
-    const asked = await run(`${ROTTEN}; ${ALONE}; leg add m c; sleep 6; ${then}; leg remove m b`);
+    const behind = `${ROTTEN}; ${ALONE}; write 8k+4k`;
+    const asked = await run(`${behind}; leg add m c; sleep 6; ${then}; leg remove m b`);
     expect(asked).toMatch(/only \S+b may have the right data of .* 16384-32767/);
   },
 );

@@ -14,3 +14,13 @@ test.each([
     expect(result.failure, formatSeedResult(result)).toBeNull();
   }
 });
+
+test('a leg that is away while two others settle an interrupted write can still take over', () => {
+  const result = runSeed({
+    seed: 27,
+    length: 200,
+    crashes: false,
+    overrides: mixedFreeScenario(27),
+  });
+  expect(result.failure, formatSeedResult(result)).toBeNull();
+});

@@ -105,7 +105,7 @@ export class RecoveryPath {
   /** Regions without writes in flight that the log has not granted yet. */
   readonly #ungranted = new Set<RegionIndex>();
   /** Recovered regions with an unheard leg, in which no block lacks a checksum. */
-  readonly #proved: ByteRange[] = [];
+  readonly #proved: RegionIndex[] = [];
   #isPaused = false;
   /** Regions may have become recoverable since the last search. */
   #isSearchDue = true;
@@ -486,16 +486,16 @@ export class RecoveryPath {
 
   /** The records change only at the end of the recovery, because a change voids a question that is open. */
   #noteProved(region: RegionIndex): void {
-    const { sums, trust, syncMap } = this.#state;
+    const { sums, trust, syncMap, members } = this.#state;
     const unheard = trust.unheardLegs(region);
     if (unheard !== NO_LEGS) {
       const range = this.#state.rangeOf(region);
-      if (sums?.isLoaded(range) && !sums.get(range).includes(UNKNOWN_SUM)) this.#proved.push(range);
+      if (sums?.isLoaded(range) && !sums.hasUnknown(range)) this.#proved.push(region);
     }
     // An unheard leg that stays online and fails would keep the recovery from ending.
     const waiting = without(intersection(syncMap.incompleteLegs, syncMap.targetLegs), unheard);
     if (this.#proved.length > 0 && (waiting === NO_LEGS || syncMap.recoverableCount === 0))
-      trust.prove(joinRanges(this.#proved.splice(0)));
+      trust.prove(this.#proved.splice(0), members.leavingLegs);
   }
 
   /** Starts a copy. Completes without one if legs failed or went offline since the region was claimed. */

@@ -276,14 +276,16 @@ export class SettlePath {
 
   /**
    * The comparison has named all that a held leg has of its own in `region`. If it stayed unheard in the other
-   * blocks, each that is discarded before the release would hold it again.
+   * blocks, each that is discarded before the release would hold it again. An unconfirmed leg gets those
+   * discards, and needs the record in case it takes over after its release.
    */
   #hearHeld(region: RegionIndex, returned: LegMask): void {
-    const { damage, legs, trust } = this.#state;
+    const { damage, legs, trust, syncMap } = this.#state;
     const range = this.#state.rangeOf(region);
     const { unreadable } = damage.of(legs.primary);
     if (has(damage.doubtedIn(range), legs.primary) || overlaps(unreadable, range)) return;
-    for (const leg of legsOf(intersection(returned, damage.heldIn(range)))) {
+    const behind = intersection(returned, syncMap.behindLegs(region));
+    for (const leg of legsOf(intersection(behind, damage.heldIn(range)))) {
       trust.hear(maskOf(leg), withoutBytes([range], damage.of(leg).disputed ?? NO_BYTES));
     }
   }

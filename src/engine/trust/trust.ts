@@ -18,6 +18,7 @@ import {
   type ByteRanges,
   commonBytes,
   endOf,
+  joinRanges,
   NO_BYTES,
   overlaps,
   regionsIn,
@@ -446,12 +447,20 @@ export class Trust {
     this.#votesBelow = 0;
   }
 
-  /** Every block of `ranges` has a checksum now, so no leg is unheard there any more. */
-  prove(ranges: ByteRanges): void {
-    this.hear(this.#map.allLegs, ranges);
+  /**
+   * Every block of `regions` has a checksum now, so no leg has a right version of its own there. But an
+   * unconfirmed one stays unheard, for `takeOver`. One that is `leaving` falls behind instead, so that it can go.
+   */
+  prove(regions: readonly RegionIndex[], leaving: LegMask): void {
+    for (const region of regions)
+      this.missWrite(region, intersection(leaving, this.unheardLegs(region)));
+    for (const leg of legsOf(this.#map.allLegs)) {
+      const heard = regions.filter((region) => !has(this.#map.unconfirmedLegs(region), leg));
+      this.hear(maskOf(leg), joinRanges(heard.map((region) => this.#geometry.rangeOf(region))));
+    }
   }
 
-  /** `legs` have no version of their own in `ranges`. */
+  /** `legs` have no version of their own in `ranges`, and are not unconfirmed there. */
   hear(legs: LegMask, ranges: ByteRanges): void {
     this.#damage.change(legs, (record) => withoutUnheard(record, ranges));
   }
