@@ -193,6 +193,13 @@ test('the owner can choose between two visited disks, although a third one is on
   expect((await replay(machine, history.split('; '))).violation).toBeNull();
 });
 
+test('of two disks that were visited in different blocks, each supplies what the other lacks', async () => {
+  const history =
+    'disks sata 2; suspend 720 b 60k+4k; unplug a; sleep 720; visit a 124k+4k; plug a; sleep 1; ' +
+    'read 0+128k; mend 1';
+  expect((await replay(machine, history.split('; '))).violation).toBeNull();
+});
+
 test.each([1, 2, 3])('the random history of seed %i breaks no rule', async (seed) => {
   const outcome = await runDisksSeed(machine, seed);
   expect(outcome.violation && describeOutcome(outcome)).toBeNull();

@@ -15,6 +15,8 @@ export class Statements {
   readonly #kernel: Kernel;
   /** By path: the number in each sector of a leg at the last look. */
   #values = new Map<string, readonly number[]>();
+  /** The same for each path that has ever been a leg, because it may be added again. */
+  readonly #lastValues = new Map<string, readonly number[]>();
   /** By path: at most so many blocks were healed. Each has changed while another leg could supply it. */
   readonly #healable = new Map<string, number>();
   #last = { said: '', sinceMs: 0 };
@@ -37,8 +39,10 @@ export class Statements {
     );
     // So may a new leg.
     const hasNewLeg = before.size > 0 && paths.some((path) => !before.has(path));
+    const sources = [...this.#lastValues].filter(([one]) => before.has(one) || paths.includes(one));
     for (const [path, values] of this.#values) {
-      const others = [...before].flatMap(([other, had]) => (other === path ? [] : [had]));
+      this.#lastValues.set(path, values);
+      const others = sources.flatMap(([other, had]) => (other === path ? [] : [had]));
       const changed = sectors.filter((at) => !Object.is(values[at], before.get(path)?.[at]));
       const supplied = changed.filter(
         (at) =>

@@ -36,7 +36,7 @@ const NOTICE_MS = 3000;
 const FIRST_FLUSH_MS = 500;
 const UNWATCHED_MS = 600_000;
 const ADVICE_ROUNDS_MAX = 6;
-const UNWANTED = ['NEW', 'PLACE', 'remove', '--read-only'];
+const UNWANTED = ['NEW', 'PLACE', 'remove', 'skip', '--read-only'];
 const ALL: ByteRange = { offset: 0, length: SIZE_BYTES };
 
 const isUnvisited = ({ visited, strayed }: Member): boolean => (visited ?? strayed) === null;
@@ -523,7 +523,7 @@ export class Run {
     return false;
   }
 
-  /** The administrator has no new disk, keeps all legs, and gives up what another computer has written. */
+  /** The administrator has no new disk, keeps all legs, and gives up only what another computer has written. */
   async #followAdvice(choice: number): Promise<void> {
     const bay = this.#bay;
     const right = this.#findRight();
