@@ -160,6 +160,8 @@ export interface ContentLoss {
   /** For example `an ext4 file system`. */
   readonly content: string;
   readonly probed: DeviceContent;
+  /** It is another disk than the leg, and no command has named it. */
+  readonly isUnchosen: boolean;
   /** A sentence without full stop. */
   readonly text: string;
 }
@@ -220,7 +222,8 @@ export async function findLosses(
     const { path, offsetBytes } = defined;
     if (one?.identity == null || mayOverwrite(uuid, defined, one)) return [];
     const content = await openLeg({ path, offsetBytes, lengthBytes: sizeBytes }).readContent();
-    if (content.kind === 'empty' && !unchosen.includes(leg)) return [];
+    const isUnchosen = unchosen.includes(leg);
+    if (content.kind === 'empty' && !isUnchosen) return [];
     const held = describeLoss(content, one) + describeLabel(one);
     const why = explanations[leg] ? `; ${explanations[leg]}` : '';
     return [
@@ -229,6 +232,7 @@ export async function findLosses(
         found: { ...one, identity: one.identity },
         content: one.label === null ? describeLoss(content, one) : held,
         probed: content,
+        isUnchosen,
         text: formatOverwriting(path, held) + why,
       },
     ];

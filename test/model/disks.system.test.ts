@@ -200,6 +200,39 @@ test('of two disks that were visited in different blocks, each supplies what the
   expect((await replay(machine, history.split('; '))).violation).toBeNull();
 });
 
+test.each([
+  'disks sata 2; deactivate m; restart x b; activate m --source sdb --detach',
+  'disks bare-usb 2; write 61952+512; flush; suspend 720 a 60k+4k; restart x b a; activate m --source sdb --detach',
+])(
+  '--source does not offer to overwrite a disk that has only the name of a leg: %s',
+  async (history) => {
+    const transcript = [];
+    expect((await replay(machine, history.split('; '), transcript)).violation).toBeNull();
+    expect(transcript.join('\n')).not.toContain('will be overwritten');
+  },
+);
+
+test.each([
+  [
+    'the answer to a question about the source does not cover a disk that has only the name of a leg',
+    'disks bare-usb 2; write 61952+512; flush; suspend 720 a 60k+4k; restart x b a; mend 0',
+  ],
+  [
+    '--yes does not cover such a disk either',
+    'disks sata 2; deactivate m; restart x b; activate m --yes --detach',
+  ],
+  [
+    'a start waits for a served disk whose server is silent',
+    'disks bare-served 2; unplug a; sleep 8; restart b; activate m --detach',
+  ],
+  [
+    'the owner names a source if all disks were visited in one block',
+    'disks sata 2; suspend 30 a 4k+4k; write 0+4k; deactivate m; unplug b; visit b 4k+4k; mend 0',
+  ],
+])('%s', async (_, history) => {
+  expect((await replay(machine, history.split('; '))).violation).toBeNull();
+});
+
 test.each([1, 2, 3])('the random history of seed %i breaks no rule', async (seed) => {
   const outcome = await runDisksSeed(machine, seed);
   expect(outcome.violation && describeOutcome(outcome)).toBeNull();

@@ -10,7 +10,14 @@ import { findBackupLoss } from '../../io/identity/backup-files.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { createImage, extendImage, type NewFile } from '../../io/open/create-files.ts';
 import { canCreate, refuseUnfitServers } from '../../legs/check-new-legs.ts';
-import { examineLegs, faultsIn, findLosses, joinLosses } from '../../legs/examine-legs.ts';
+import {
+  agreeToLose,
+  type ContentLoss,
+  examineLegs,
+  faultsIn,
+  findLosses,
+  joinLosses,
+} from '../../legs/examine-legs.ts';
 import { refuseLegsInUse } from '../../legs/identity/legs-in-use.ts';
 import { findLostLog } from '../../legs/identity/lost-log.ts';
 import { deviceRequests, refuseOverlap } from '../../legs/open-legs.ts';
@@ -56,9 +63,7 @@ export async function planStart(
   newLeg: LegPlace | null,
 ): Promise<PlannedStart> {
   const facts = await (await mirror.store()).observe();
-  let planned = await planActivation(mirror, false).catch(expected);
-  // With `--yes`, the activation also takes the legs that it would have left out.
-  if ('loss' in planned && planned.loss !== null) planned = await planActivation(mirror, true);
+  const planned = await planActivation(mirror, false).catch(expected);
   if (planned instanceof MirrorError) {
     if (!OVERRULED.test(planned.code) || facts.outdated?.length) throw planned;
     return await planFromAnyLeg(mirror, facts, planned, backupBytes, newLeg);
@@ -122,7 +127,7 @@ async function planFromAnyLeg(
   );
   const flags = ['--source', String(source), '--yes', '--degraded=auto', '--progress=none'];
   const apply = (): Promise<unknown> => {
-    provide(paths, next, moved, files);
+    provide(paths, next, moved, files, losses);
     return startCommand(mirror, 'activate', flags);
   };
   return { refusal, loss, sizeBytes: next.sizeBytes, apply };
@@ -176,6 +181,7 @@ function provide(
   next: MirrorDefinition,
   moved: number,
   files: readonly NewFile[],
+  losses: readonly ContentLoss[],
 ): void {
   const { name, sizeBytes, log } = next;
   const lock = lockMirror(paths, name, 'change');
@@ -189,7 +195,7 @@ function provide(
     if (from && read.ok && read.value)
       writeStateFile(paths, name, withSecondPlace(read.value, from, to));
     const legs = from ? stored.legs.with(moved, to) : stored.legs;
-    writeDefinition(paths, { ...stored, sizeBytes, log, legs });
+    writeDefinition(paths, agreeToLose({ ...stored, sizeBytes, log, legs }, losses));
   } finally {
     lock.release();
   }

@@ -9,6 +9,8 @@
  *   is in use, or is another leg again         starts without it
  *   may hold newer data than the others        is refused, or asks
  *
+ * `--yes` changes none of this: it also stands for the answer to a question that has not named the leg.
+ *
  * Before the first activation no leg is known to be complete, so none is left out for these reasons.
  */
 
@@ -36,17 +38,21 @@ type Missing = ReadonlyMap<number, MirrorError>;
 export const isAbsence = ({ code }: MirrorError): boolean =>
   code !== 'LEG_LOCKED' && code !== 'LEG_GIVEN_TWICE';
 
-/** The legs whose content `plan` would overwrite, and that have nothing of the mirror's data. */
+/**
+ * The legs whose content `plan` would overwrite, and that have nothing of the mirror's data. Who names a source
+ * means to overwrite the other legs, but not a disk that has got the name of one.
+ */
 export function findForeignLegs(
   { definition, found }: Pick<PlanInput, 'definition' | 'found'>,
   { stateFile, verdicts, isNamed, primary }: ActivationPlan,
   losses: readonly ContentLoss[],
 ): Missing {
-  if (stateFile === null || isNamed || isMissing(found[primary])) return new Map();
-  const errors = losses.flatMap(({ place, content, probed }): [number, MirrorError][] => {
+  if (stateFile === null || isMissing(found[primary])) return new Map();
+  const errors = losses.flatMap((loss): [number, MirrorError][] => {
+    const { place, content, probed, isUnchosen } = loss;
     const leg = definition.legs.findIndex((one) => isSameLeg(one, place));
     const [verdict, { path }] = [verdicts[leg], place];
-    if (verdict?.kind === 'diverged') return [];
+    if (verdict?.kind === 'diverged' || (isNamed && !isUnchosen)) return [];
     const dead = probed.kind === 'undetermined' ? findDeadDisk(definition, leg) : null;
     if (dead !== null) return [[leg, dead]];
     const message = aboutLeg(

@@ -307,12 +307,7 @@ async function planUsable(
   }
   const plan = planned.value;
   const losses = isReadOnly ? [] : await findPlannedLosses(input.definition, plan, input.found);
-  // Filling a leg that is being replaced would gain nothing, so `--yes` does not apply to it.
-  const isSpared = (leg: number) =>
-    !request.confirmed || input.definition.legs[leg]?.stage === 'leaving';
-  const foreign = new Map(
-    [...findForeignLegs(input, plan, losses)].filter(([leg]) => isSpared(leg)),
-  );
+  const foreign = findForeignLegs(input, plan, losses);
   if (foreign.size === 0 || request.degraded === 'no') return { input, plan, losses };
   for (const [leg, error] of foreign) closeLeg(available, leg, error);
   const found = input.found.map((one, leg) => (foreign.has(leg) ? null : one));

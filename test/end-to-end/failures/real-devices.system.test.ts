@@ -211,7 +211,8 @@ test('a leg that is deleted while in use is served until the deactivation, and i
   expect(await mirror.do('deactivate', 'm')).toContain(`leg ${legs[1]} was deleted or renamed`);
   expect((await mirror.run('activate', 'm', '-n')).stderr).toContain('does not exist');
   makeFile(legs[1] ?? '', SIZE, 'random');
-  await activate(mirror, '--yes').then((again) => again.close());
+  await mirror.do('leg', 'clear', 'm', '1', '--yes');
+  await activate(mirror).then((again) => again.close());
   await mirror.inSync();
   await mirror.do('deactivate', 'm');
   expect([mirror.legsAreEqual(), mirror.logBits(1)]).toEqual([true, 'ff']);

@@ -3,7 +3,7 @@ import { type ByteRange, endOf } from '../../../src/core/byte-ranges.ts';
 import type { LegStatus } from '../../../src/schema/status/mirror-status.ts';
 import { BlockDevice, type Disk } from '../machine/block-device.ts';
 import type { Loss } from '../machine/disks.ts';
-import { PAGE, SECTOR } from '../machine/files.ts';
+import { PAGE, SECTOR, unitsIn } from '../machine/files.ts';
 import type { Command, Machine } from '../machine/machine.ts';
 import { HOST, type Task } from '../machine/scheduler.ts';
 import { fillSector } from '../oracle.ts';
@@ -201,6 +201,14 @@ export class Bay {
     }
   }
 
+  /** Other computers have written to one sector of every disk. */
+  get wereAllChangedAlike(): boolean {
+    const contents = this.members.map(({ label }) => this.contentOf(label));
+    const isForeign = (sector: number): boolean =>
+      contents.every((bytes) => bytes.readInt32LE(sector * SECTOR) === FOREIGN);
+    return unitsIn(0, SIZE_BYTES, SECTOR).some(isForeign);
+  }
+
   swap(labels: readonly string[]): void {
     const { bus, serial, isBare } = this.layout;
     const members = labels.flatMap((label) =>
@@ -231,10 +239,13 @@ export class Bay {
     for (const label of labels) await this.plug(label);
   }
 
+  hasServer(label: string): boolean {
+    return this.#servers.get(label)?.thread.process.hasEnded === false;
+  }
+
   /** As its service would, when the disk appears. */
   async serve(label: string): Promise<void> {
-    const isRunning = this.#servers.get(label)?.thread.process.hasEnded === false;
-    if (!this.isServed || isRunning || label === STRANGER) return;
+    if (!this.isServed || this.hasServer(label) || label === STRANGER) return;
     const log = this.layout.legs === 'etcd' ? ` --log ${LOG}` : '';
     const where = `--name ${label} --plain --listen tcp:0.0.0.0:${portOf(label)}${log}`;
     const line = `leg serve ${this.deviceOf(label)} ${where}`;

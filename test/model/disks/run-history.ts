@@ -477,7 +477,8 @@ export class Run {
     const isInDoubt =
       // A server may not have taken its disk back yet.
       (bay.isServed && bay.members.some(({ label }) => bay.works(label) && !bay.isHeld(label))) ||
-      // Another machine may have taken over with a served disk.
+      // Another machine may have taken over with a served disk, which only its server can tell.
+      (bay.layout.legs === 'served' && bay.members.some(({ label }) => !bay.hasServer(label))) ||
       bay.members.some((one) => !isUntouched(one) && (bay.isServed || bay.works(one.label))) ||
       (bay.works(STRANGER) && !bay.members.every(({ label }) => bay.works(label)));
     if (!isInDoubt && [...this.#needed].every((one) => isUsable(bay, one)))
@@ -541,6 +542,8 @@ export class Run {
       !words.some((word) => UNWANTED.includes(word)) &&
       // That choice says that it gives up the writes which the leg has missed.
       !(this.#status.verdict.problem === 'leg-held' && words.includes('--source')) &&
+      // The owner knows if no disk has the data from before.
+      !(bay.wereAllChangedAlike && words.includes('--repair') && !words.includes('--from')) &&
       !this.#prefersWrong(words, right);
     const ways = this.#status.advice
       .map(({ commands }) => commands.map((words) => words.map(fill)))

@@ -267,6 +267,8 @@ beforeEach(bootNewMachine);
 function refusalOf(state: string, change: string): string | null {
   const needsLeg1 = ['remove the primary', 'fail the primary', 'change the primary'];
   if (change === 'convert the log') return 'MIRROR_ACTIVE';
+  if (state === 'filling free space' && /^(remove|change) the primary/.test(change))
+    return 'LEG_NEEDED';
   if (change !== 'repair from another leg')
     return state === 'catching up' && needsLeg1.includes(change) ? 'LEG_NEEDED' : null;
   if (state === 'backing up') return null;
@@ -280,7 +282,7 @@ async function play(kind: string, state: string, change: string, crashes: boolea
   const { pid } = await mirror.status();
   const error = await scene.run(CHANGES[change]);
   // The third leg has missed nothing, and takes over.
-  const hasSuccessor = kind === 'three legs' && /^(remove|fail) the primary/.test(change);
+  const hasSuccessor = kind === 'three legs' && state === 'catching up' && /^(remove|fail) the primary/.test(change);
   expect(error).toBe(hasSuccessor ? null : refusalOf(state, change));
   await mirror.expectData(await scene.read());
   await mirror.write(BLOCK, FAR);

@@ -193,16 +193,15 @@ describe('files', () => {
   });
 });
 
-test.each(['--detach', '--dry-run'])(
-  'without a terminal, the refusal of a stale source names another disk that it overwrites: %s',
-  async (flag) => {
-    const { mirror, client } = await DiskMirror.on('SATA');
-    await writeWithoutSecondLeg(mirror, client);
-    const stranger = new ModelDisk();
-    stranger.medium.write(block(LATER), 0, false);
-    await reboot(stranger, mirror.disks[1]);
-    const { stderr } = await mirror.run('activate', 'm', '--source', '1', flag);
-    expect(stderr).toContain('CONFIRMATION_NEEDED');
-    expect(stderr).toMatch(new RegExp(`leg ${stranger.path} holds .*, which will be overwritten`));
-  },
-);
+test('the confirmation of a stale source does not cover another disk that has the name of a leg', async () => {
+  const { mirror, client } = await DiskMirror.on('SATA');
+  await writeWithoutSecondLeg(mirror, client);
+  const stranger = new ModelDisk();
+  stranger.medium.write(block(LATER), 0, false);
+  await reboot(stranger, mirror.disks[1]);
+  const before = Buffer.from(stranger.medium.bytes);
+  await mirror.activate('--source', '1', '--yes');
+  await pass(20_000);
+  expect((await mirror.status()).health).toBe('degraded');
+  expect(before.equals(stranger.medium.bytes)).toBe(true);
+});
