@@ -194,14 +194,11 @@ function findRisk(mirror: MirrorCopies, step: Step): Risk {
       // With other logs, each read avoids the legs that a record of damage names.
       if (definition.log.type !== 'etcd') return NO_RISK;
       return { givenUp: others, atRisk: doubtedBytes(leg.damage) };
-    case 'trustLeg': {
-      // What the leg cannot read still comes from the others.
-      const readable = { ...leg, damage: { ...leg.damage, unreadable: NO_BYTES } };
+    case 'trustLeg':
       return {
         givenUp: others,
-        atRisk: withoutSureCopy(commonBytes(whole, [step.range]), [readable]),
+        atRisk: withoutSureCopy(commonBytes(whole, [step.range]), [asSource(leg)]),
       };
-    }
     case 'dropChecksums':
       return riskWithoutSums(mirror);
     case 'acceptLoss':
@@ -233,6 +230,16 @@ function findUnconfirmed(
 ): ByteRanges {
   const onOneLeg = staying.flatMap((_, at) => withoutSureCopy(tentative, staying.toSpliced(at, 1)));
   return joinRanges([...onOneLeg, ...(damage.unheard ?? NO_BYTES)]);
+}
+
+/**
+ * What a named leg cannot read still comes from the others. Where it is unheard, no check verifies it, so it may
+ * have damage beside the held blocks for which it was named.
+ */
+function asSource(leg: LegCopy): LegCopy {
+  const { unheard = NO_BYTES, disputed = NO_BYTES } = leg.damage;
+  const readable = { ...leg.damage, unreadable: NO_BYTES };
+  return { ...leg, damage: withSuspect(readable, withoutBytes(unheard, disputed)) };
 }
 
 const releasedBy = ({ change }: Step, { damage }: LegCopy): ByteRanges =>
