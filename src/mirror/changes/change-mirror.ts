@@ -391,7 +391,9 @@ function withStartOfCopy(
   status: MirrorStatus,
 ): MirrorError {
   const start = commandsToStartCopy(definition, status);
-  const needsCopy = status.legs.some(({ works, data }) => works && data !== 'complete');
+  const needsCopy =
+    status.legs.some(({ works, data }) => works && data !== 'complete') ||
+    hasProblem(status, ['free-space-differs'], { ifUnknown: false });
   if (!needsCopy || start.length === 0) return error;
   return error.withHint([step('to start the copy: ', ...start), ...error.advice]);
 }

@@ -363,7 +363,9 @@ function findSyncState(
   const inSync = online.filter(
     (leg) => !blank.includes(leg) && isRecordedInSync(definition, stateFile, leg),
   );
-  return { primary, online, inSync };
+  if (!stateFile?.differsInFreeSpace || !inSync.includes(primary))
+    return { primary, online, inSync };
+  return { primary, online, inSync: [primary], current: inSync, keepsPrimary: true };
 }
 
 /** As at an activation, existing legs may be missing, unless they move or the mirror grows. */

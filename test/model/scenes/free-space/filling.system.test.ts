@@ -322,6 +322,17 @@ test.each(['leg remove m 0 --yes', 'leg set m 1 --primary'])(
   },
 );
 
+test('an inactive mirror keeps its primary during the fill, too', async () => {
+  const mirror = await formatted();
+  await mirror.do('deactivate', 'm');
+  const refused = await mirror.run('leg', 'remove', 'm', '0', '--yes');
+  expect(refused.stderr).toMatch(/\[LEG_NEEDED\].* mirrorctl activate m /);
+  await mirror.activate();
+  await mirror.expectCleanEnd();
+  await mirror.do('deactivate', 'm');
+  await mirror.do('leg', 'remove', 'm', '0', '--yes');
+});
+
 test('leg fail takes a dying primary out during the fill', async () => {
   const mirror = await formatted();
   await mirror.do('leg', 'fail', 'm', '0', '--yes');
