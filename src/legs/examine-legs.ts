@@ -160,7 +160,7 @@ export interface ContentLoss {
   /** For example `an ext4 file system`. */
   readonly content: string;
   readonly probed: DeviceContent;
-  /** It is another disk than the leg, and no command has named it. */
+  /** It may be another disk than the leg, and no command has named it. */
   readonly isUnchosen: boolean;
   /** A sentence without full stop. */
   readonly text: string;

@@ -12,7 +12,7 @@
  *   behind    the same, but it has missed writes             receives what it missed
  *   unproved  its label, but a copy, or an older state       compared with a proved leg, and repaired
  *   diverged  a generation or a write that the store lacks   overwritten only after a question
- *   foreign   other data, with another label or none         overwritten only after a question
+ *   foreign   other data, with another label or none         overwritten only by a confirmed command
  *   blank     nothing, or nothing of value                   filled
  */
 import type { LegLabel } from '../../schema/leg-label.ts';

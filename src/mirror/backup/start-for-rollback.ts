@@ -6,6 +6,7 @@
 import { type Advice, command, retry, step } from '../../core/advice.ts';
 import { expected, MirrorError, type MirrorErrorCode } from '../../core/errors.ts';
 import { byteCount, legIndex } from '../../core/units.ts';
+import { hasOnlyName } from '../../engine/identity/taken-legs.ts';
 import { findBackupLoss } from '../../io/identity/backup-files.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { createImage, extendImage, type NewFile } from '../../io/open/create-files.ts';
@@ -112,7 +113,12 @@ async function planFromAnyLeg(
   const newer = found.map((leg) =>
     leg?.label?.mirror === next.uuid ? 'it may have newer data than the backup' : null,
   );
-  const losses = await findLosses(online, [...new Set([source, ...written])], found, newer);
+  const unchosen = written.filter((leg) => {
+    const [defined, one] = [online.legs[leg] as LegDefinition, found[leg]];
+    return one && hasOnlyName(defined, facts.recognized?.legs[leg], one);
+  });
+  const overwritten = [...new Set([source, ...written])];
+  const losses = await findLosses(online, overwritten, found, newer, unchosen);
   const loss = joinLosses(
     ...notes,
     ...files.map(
@@ -195,7 +201,9 @@ function provide(
     if (from && read.ok && read.value)
       writeStateFile(paths, name, withSecondPlace(read.value, from, to));
     const legs = from ? stored.legs.with(moved, to) : stored.legs;
-    writeDefinition(paths, agreeToLose({ ...stored, sizeBytes, log, legs }, losses));
+    // The activation would leave these out.
+    const otherDisks = losses.filter(({ isUnchosen }) => isUnchosen);
+    writeDefinition(paths, agreeToLose({ ...stored, sizeBytes, log, legs }, otherDisks));
   } finally {
     lock.release();
   }

@@ -9,7 +9,8 @@
  *   is in use, or is another leg again         starts without it
  *   may hold newer data than the others        is refused, or asks
  *
- * `--yes` changes none of this: it also stands for the answer to a question that has not named the leg.
+ * `--yes` changes none of this: it also stands for the answer to a question that has not named the leg. With
+ * `degraded=no` nothing is left out, so the question names it.
  *
  * Before the first activation no leg is known to be complete, so none is left out for these reasons.
  */
@@ -22,6 +23,7 @@ import {
   hasRecordedStamp,
   type PlanInput,
 } from '../../engine/activation/activation-plan.ts';
+import { compareMedia } from '../../engine/identity/judge-leg.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
 import { findTotalFailure } from '../../io/open/dead-device.ts';
 import { formatErrno } from '../../io/syscalls/io-error.ts';
@@ -29,7 +31,7 @@ import { type ContentLoss, findOnlineLegs } from '../../legs/examine-legs.ts';
 import { isSameLeg, type LegDefinition, type MirrorDefinition } from '../../schema/definition.ts';
 import { wordForLeg } from '../../schema/leg-names.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
-import type { StateFile } from '../../schema/recorded-state.ts';
+import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { type KnownLegs, withWayOn } from './without-primary.ts';
 
 type Missing = ReadonlyMap<number, MirrorError>;
@@ -49,10 +51,11 @@ export function findForeignLegs(
 ): Missing {
   if (stateFile === null || isMissing(found[primary])) return new Map();
   const errors = losses.flatMap((loss): [number, MirrorError][] => {
-    const { place, content, probed, isUnchosen } = loss;
+    const { place, content, probed } = loss;
     const leg = definition.legs.findIndex((one) => isSameLeg(one, place));
     const [verdict, { path }] = [verdicts[leg], place];
-    if (verdict?.kind === 'diverged' || (isNamed && !isUnchosen)) return [];
+    if (verdict?.kind === 'diverged' || (isNamed && !isOtherDisk(loss, stateFile.legs[leg])))
+      return [];
     const dead = probed.kind === 'undetermined' ? findDeadDisk(definition, leg) : null;
     if (dead !== null) return [[leg, dead]];
     const message = aboutLeg(
@@ -69,6 +72,10 @@ export function findForeignLegs(
   });
   return new Map(errors);
 }
+
+/** A disk without a serial number may be the leg itself. */
+const isOtherDisk = ({ isUnchosen, found }: ContentLoss, record: LegRecord | undefined): boolean =>
+  isUnchosen && compareMedia(record?.identity ?? null, found.identity) === 'other';
 
 /** A dead disk is not recognized either, but to overwrite it would not help. Null: it can be read. */
 function findDeadDisk(definition: MirrorDefinition, leg: number): MirrorError | null {

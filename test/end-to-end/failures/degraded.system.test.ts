@@ -46,10 +46,10 @@ describe('a leg whose file was replaced', () => {
     needOneDaemonProcess();
     unlinkSync(legs[1]);
     makeFile(legs[1], SIZE, 'random');
-    expect(await plan('--yes')).toContain(
-      `8 of 8 regions (4 MiB) will be copied from ${legs[0]}: leg ${legs[1]} is another file`,
-    );
-    await mirror.activate('--yes', '--inject', '0:any:eio', '--inject', '1:write:eio');
+    expect(await plan('--yes')).toContain(`degraded: leg ${legs[1]} is another file`);
+    await mirror.do('leg', 'clear', 'm', '1', '--yes');
+    expect(await plan()).toContain(`8 of 8 regions (4 MiB) will be copied from ${legs[0]}`);
+    await mirror.activate('--inject', '0:any:eio', '--inject', '1:write:eio');
     // Only leg 2 is in sync there: replacing leg 1 did not affect it.
     expect(await firstByte(3)).toBe(0);
     await mirror.kill();

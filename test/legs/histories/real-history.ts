@@ -129,6 +129,7 @@ export class RealHistory {
     const backup = before.backups.length;
     await this.#withLegs(run, async () => {
       if (run.answer === null) await this.#comparePlan(before, run.lost);
+      if (run.answer === 'yes') await this.#clearForeignLegs();
       await mirror.do('activate', 'm', '--detach', ...flagsOf(run, before.nextRegion));
       await mirror.do('wait', 'm', '--until', 'idle');
       await this.#awaitCleanLog();
@@ -201,6 +202,13 @@ export class RealHistory {
       const { atime, mtime } = fs.statSync(from);
       if (name === 'm.state.json') fs.utimesSync(to, atime, mtime);
     }
+  }
+
+  /** In the model, the answer "yes" also stands for this command. */
+  async #clearForeignLegs(): Promise<void> {
+    const { legs } = await this.#mirror.status();
+    for (const { index } of legs.filter(({ fault }) => fault === 'foreign'))
+      await this.#mirror.do('leg', 'clear', 'm', `${index}`, '--yes');
   }
 
   #addressOf(leg: number): string {

@@ -193,6 +193,26 @@ describe('files', () => {
   });
 });
 
+test.each([
+  ['empty', block(0)],
+  ['used', block(LATER)],
+])('a rollback names and fills two %s disks that have the names of the legs', async (_, start) => {
+  const { mirror, client } = await DiskMirror.on('SATA');
+  await client.write(FAR, block(NEWEST));
+  await client.flush();
+  await client.close();
+  await mirror.do('set', 'm', 'backups=on');
+  await mirror.do('backup', 'create', 'm', 'backups');
+  await mirror.do('deactivate', 'm');
+  const others = [new ModelDisk(), new ModelDisk()];
+  for (const disk of others) disk.medium.write(start, 0, false);
+  await reboot(...others);
+  const { stderr } = await mirror.run('backup', 'rollback', 'm', 'backups');
+  expect(stderr.match(/which will be overwritten/g)).toHaveLength(2);
+  await mirror.do('backup', 'rollback', 'm', 'backups', '--yes');
+  expect(others.map(({ medium }) => medium.bytes[FAR])).toEqual([NEWEST, NEWEST]);
+});
+
 test('the confirmation of a stale source does not cover another disk that has the name of a leg', async () => {
   const { mirror, client } = await DiskMirror.on('SATA');
   await writeWithoutSecondLeg(mirror, client);
