@@ -212,7 +212,14 @@ function observeLog(
 
 function damagedMirrorIn(
   { definition, view, check }: DaemonFacts,
-  { damage: { healingStopped, awaitsCheck }, legs, primary, recovery, sums }: EngineSnapshot,
+  {
+    damage: { healingStopped, awaitsCheck },
+    legs,
+    primary,
+    recovery,
+    sums,
+    inSync,
+  }: EngineSnapshot,
 ): DamagedMirror {
   // Finding where a leg is in sync takes a pass over all regions.
   const isDamaged = legs.some(({ damage }) => namesBytes(damage));
@@ -220,11 +227,12 @@ function damagedMirrorIn(
   const leaving = legs.findIndex(
     ({ damage }, leg) => namesBytes(damage) && definition.legs[leg]?.stage === 'leaving',
   );
+  const mayLeave = leaving >= 0 && inSync.some((leg) => leg !== leaving);
   return {
     ...definition,
     primary,
     check,
-    ...(leaving >= 0 && {
+    ...(mayLeave && {
       afterRepair: actionToGiveUp(definition.name, wordForLeg(definition.legs, leaving)),
     }),
     hasSums: sums !== null,

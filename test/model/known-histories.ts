@@ -152,4 +152,5 @@ export const KNOWN_HISTORIES = {
   'the advice ends although two legs that may have a block stay away': `create m a b c --size 48k --region-size 8k; ${ACTIVATE}; leave c; damage a 4k+4k; leave b; crash; mend 5`,
   'a removed leg that is added again supplies a block that matches its checksum': `${SUMMED}; ${ACTIVATE}; leg remove m b | yes; damage a 4k+4k; check m; leg replace m a b`,
   'the question for a held source names the blocks in which no check has verified it': `create m a b --size 48k --region-size 8k; ${ACTIVATE}; damage b 0+48k; write 40k+4k; crash; forget b 40k+4k; leave b; mend 1`,
+  'no advice removes a damaged leg whose successor is not complete': `create m a ${SIZE}; damage a 4k+36k; leg replace m a b; mend 5`,
 } as const;
