@@ -222,6 +222,10 @@ test.each([
     'disks sata 2; deactivate m; restart x b; activate m --yes --detach',
   ],
   [
+    'a disk returns under the device number of another one that is still out',
+    'disks sata 3; suspend 720 c 12k+4k; unplug c; unplug a; mend 1',
+  ],
+  [
     'a start waits for a served disk whose server is silent',
     'disks bare-served 2; unplug a; sleep 8; restart b; activate m --detach',
   ],

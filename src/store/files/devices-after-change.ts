@@ -76,11 +76,11 @@ async function openAddedDevices(
   open: readonly { readonly request: DeviceRequest; readonly device: OpenDevice }[],
   stillOpen: readonly OpenDevice[],
 ): Promise<readonly OpenDevice[]> {
-  const devices = open.map(({ device }) => device);
-  refuseOverlap([...open.map(({ request }) => request), ...requests], devices);
+  // Another disk may have got the name and the number of one that is gone.
+  const present = open.filter(({ device }) => !isGone(device));
+  const devices = present.map(({ device }) => device);
+  refuseOverlap([...present.map(({ request }) => request), ...requests], devices);
   if (requests.length > 0) {
-    // Another disk may have got the name of one that is gone.
-    const present = open.filter(({ device }) => !isGone(device));
     await refuseSameLeg([
       ...present.map(({ request: { path }, device }) => ({
         path,
