@@ -282,7 +282,8 @@ async function play(kind: string, state: string, change: string, crashes: boolea
   const { pid } = await mirror.status();
   const error = await scene.run(CHANGES[change]);
   // The third leg has missed nothing, and takes over.
-  const hasSuccessor = kind === 'three legs' && state === 'catching up' && /^(remove|fail) the primary/.test(change);
+  const hasSuccessor =
+    kind === 'three legs' && state === 'catching up' && /^(remove|fail) the primary/.test(change);
   expect(error).toBe(hasSuccessor ? null : refusalOf(state, change));
   await mirror.expectData(await scene.read());
   await mirror.write(BLOCK, FAR);
