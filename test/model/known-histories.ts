@@ -153,4 +153,5 @@ export const KNOWN_HISTORIES = {
   'a removed leg that is added again supplies a block that matches its checksum': `${SUMMED}; ${ACTIVATE}; leg remove m b | yes; damage a 4k+4k; check m; leg replace m a b`,
   'the question for a held source names the blocks in which no check has verified it': `create m a b --size 48k --region-size 8k; ${ACTIVATE}; damage b 0+48k; write 40k+4k; crash; forget b 40k+4k; leave b; mend 1`,
   'no advice removes a damaged leg whose successor is not complete': `create m a ${SIZE}; damage a 4k+36k; leg replace m a b; mend 5`,
+  'after a crash, the question of --from says that it could not verify all blocks': `create m a b --size 48k --region-size 8k; damage b 0+48k; ${ACTIVATE}; write 12k+4k; crash; check m; mend 2`,
 } as const;

@@ -142,9 +142,20 @@ export async function findLossOfTrust(
   };
   const answer = findLastCopies(copies, { change: 'trustLeg', leg: trust.leg, range });
   const named = formatLastCopies(copies.definition, answer);
-  const isBlind = looks && found?.isComplete !== true;
+  const isBlind = looks && (found?.isComplete !== true || (await passesSums(mirror, check, known)));
   const loss = joinLosses(named && `${named}, which is lost`, isBlind ? OVERRULED : null);
   return { loss, answer };
+}
+
+/** The check of an inactive mirror uses no page of checksums that has a tentative one. */
+async function passesSums(
+  mirror: MirrorAccess,
+  { isActive }: MirrorCheck,
+  known: MirrorCopies,
+): Promise<boolean> {
+  if (isActive) return false;
+  const { legs } = await withTentativeSums(mirror, known);
+  return legs.some(({ tentative = NO_BYTES }) => tentative.length > 0);
 }
 
 /**
