@@ -226,6 +226,10 @@ test.each([
     'disks sata 3; suspend 720 c 12k+4k; unplug c; unplug a; mend 1',
   ],
   [
+    'the owner names a source if a visit has overwritten the only copy of a write',
+    'disks sata 2; unplug b; write 4608+512; deactivate m; unplug a; visit a 4k+4k; mend 0',
+  ],
+  [
     'a start waits for a served disk whose server is silent',
     'disks bare-served 2; unplug a; sleep 8; restart b; activate m --detach',
   ],

@@ -3,7 +3,7 @@ import { type ByteRange, endOf } from '../../../src/core/byte-ranges.ts';
 import type { LegStatus } from '../../../src/schema/status/mirror-status.ts';
 import { BlockDevice, type Disk } from '../machine/block-device.ts';
 import type { Loss } from '../machine/disks.ts';
-import { PAGE, SECTOR, unitsIn } from '../machine/files.ts';
+import { PAGE, SECTOR } from '../machine/files.ts';
 import type { Command, Machine } from '../machine/machine.ts';
 import { HOST, type Task } from '../machine/scheduler.ts';
 import { fillSector } from '../oracle.ts';
@@ -199,14 +199,6 @@ export class Bay {
       const isAlike = others.some(({ label }) => this.contentOf(label).readInt32LE(at) === FOREIGN);
       this.wereChangedAlike ||= isAlike;
     }
-  }
-
-  /** Other computers have written to one sector of every disk. */
-  get wereAllChangedAlike(): boolean {
-    const contents = this.members.map(({ label }) => this.contentOf(label));
-    const isForeign = (sector: number): boolean =>
-      contents.every((bytes) => bytes.readInt32LE(sector * SECTOR) === FOREIGN);
-    return unitsIn(0, SIZE_BYTES, SECTOR).some(isForeign);
   }
 
   swap(labels: readonly string[]): void {

@@ -1,6 +1,6 @@
 /** What each sector of the mirror may contain. Each write fills its sectors with a new number. */
 import { type ByteRange, endOf } from '../../../src/core/byte-ranges.ts';
-import { SECTOR } from '../machine/files.ts';
+import { SECTOR, unitsIn } from '../machine/files.ts';
 import { fillSector } from '../oracle.ts';
 import { SIZE_BYTES } from './steps.ts';
 
@@ -82,6 +82,14 @@ export class Ledger {
       if (!legs.some((leg) => this.#allows(at, leg.readInt32LE(at), true))) return at;
     }
     return null;
+  }
+
+  /** True if `leg` has the last write to each sector of `range`. */
+  hasNewest(leg: Buffer, range: ByteRange): boolean {
+    return unitsIn(range.offset, endOf(range), SECTOR).every((index) => {
+      const { right } = this.#sectors[index] as Sector;
+      return leg.readInt32LE(index * SECTOR) === Math.max(...right);
+    });
   }
 
   #allows(offset: number, value: number, mayBeOlder: boolean): boolean {

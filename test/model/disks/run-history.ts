@@ -5,7 +5,7 @@ import type { ByteRange } from '../../../src/core/byte-ranges.ts';
 import { EXIT } from '../../../src/core/errors.ts';
 import { legsShownAs } from '../../../src/schema/leg-names.ts';
 import { isOnline, type MirrorStatus } from '../../../src/schema/status/mirror-status.ts';
-import { SECTOR } from '../machine/files.ts';
+import { PAGE, SECTOR, unitsIn } from '../machine/files.ts';
 import type { Image } from '../machine/kernel.ts';
 import type { Machine } from '../machine/machine.ts';
 import { fillSector } from '../oracle.ts';
@@ -23,7 +23,7 @@ import {
   RETURN_MS,
 } from './checks.ts';
 import { Client, type Request } from './client.ts';
-import { firstValueAt, Ledger } from './ledger.ts';
+import { FOREIGN, firstValueAt, Ledger } from './ledger.ts';
 import { HEAD_BYTES, LAYOUTS, type Layout, SIZE_BYTES, STRANGER } from './steps.ts';
 
 /** In this time, a request is answered unless it waits, and recovery copies the whole mirror. */
@@ -542,8 +542,7 @@ export class Run {
       !words.some((word) => UNWANTED.includes(word)) &&
       // That choice says that it gives up the writes which the leg has missed.
       !(this.#status.verdict.problem === 'leg-held' && words.includes('--source')) &&
-      // The owner knows if no disk has the data from before.
-      !(bay.wereAllChangedAlike && words.includes('--repair') && !words.includes('--from')) &&
+      !(this.#isOverwrittenForGood() && words.includes('--repair') && !words.includes('--from')) &&
       !this.#prefersWrong(words, right);
     const ways = this.#status.advice
       .map(({ commands }) => commands.map((words) => words.map(fill)))
@@ -582,6 +581,18 @@ export class Run {
     // If all disks with the newest writes were visited, the ledger has admitted their data.
     const admitted = this.#lastServing.some(isUnvisited) ? [] : this.#lastServing.filter(hasAll);
     return [...complete.filter(isUnvisited), ...admitted];
+  }
+
+  /** Visits have changed a block on each disk that had its newest data, so no checksum can bring it back. */
+  #isOverwrittenForGood(): boolean {
+    const contents = this.#bay.members.map(({ label }) => this.#bay.contentOf(label));
+    return unitsIn(0, SIZE_BYTES, PAGE).some((page) => {
+      const isVisited = (bytes: Buffer): boolean => bytes.readInt32LE(page * PAGE) === FOREIGN;
+      const others = contents.filter((bytes) => !isVisited(bytes));
+      const range = { offset: page * PAGE, length: PAGE };
+      const hasNewest = (bytes: Buffer): boolean => this.#ledger.hasNewest(bytes, range);
+      return others.length < contents.length && !others.some(hasNewest);
+    });
   }
 
   #prefersWrong(words: readonly string[], right: readonly Member[]): boolean {
