@@ -123,6 +123,20 @@ test('only rollback-file.ts reads the file of a rollback', () => {
 const filesWith = (pattern: RegExp): string[] =>
   files.filter(({ lines }) => pattern.test(lines.join('\n'))).map(({ name }) => name);
 
+test('only record-file.ts reads or writes the record of a mirror', () => {
+  expect(importersOf('state-dir/slot-file.ts')).toEqual(['state-dir/record-file.ts']);
+  expect(filesWith(/filePath\([^)]*'(stateFile|check)'\)/).sort()).toEqual([
+    // They only name the file.
+    'cli/commands/show.ts',
+    'mirror/changes/rename-mirror.ts',
+    'state-dir/record-file.ts',
+    // It reads the files that came before the record.
+    'state-dir/separate-files.ts',
+    'state-dir/state-file.ts',
+    'status/record-errors.ts',
+  ]);
+});
+
 test('only pick-version.ts picks the version of a block, and only for judge-blocks.ts', () => {
   expect(filesWith(/import {[^}]*\bpickVersion\b/)).toEqual(['engine/checksums/judge-blocks.ts']);
   expect(filesWith(/\bwinner: \w+,|{ winner, why }(?! =)/)).toEqual([

@@ -285,7 +285,7 @@ export class HealthMonitor {
   #followLegs(): void {
     const { table, stateFile } = this.#activeStore;
     if (this.#phase === 'ended' || stateFile === undefined) return;
-    const legPaths = legPathsIn(table.definition, stateFile);
+    const legPaths = legPathsIn(stateFile);
     // During a change, one of the two may be ahead of the other.
     if (Object.keys(legPaths).length < table.definition.legs.length) return;
     // Each status and each event comes here.

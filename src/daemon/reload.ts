@@ -9,8 +9,9 @@
  */
 import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import { closeDevices, type OpenDevice } from '../io/open/open-device.ts';
+import { checkAfterChange } from '../schema/check-after-change.ts';
 import type { ActiveStore } from './active-store.ts';
-import { ActiveCheck } from './check/active-check.ts';
+import { ActiveCheck, type CheckHost } from './check/active-check.ts';
 import type { Notice } from './events/event-text.ts';
 import type { HistoryWriter } from './region-map/history-writer.ts';
 import { MapReader } from './region-map/map-reader.ts';
@@ -56,10 +57,11 @@ export class Reload {
   /** The store has the next table already. Clients are served again after `loaded`. */
   async load(load: TableLoad, loaded: (resumed: Resumed) => Promise<void>): Promise<Resumed> {
     const { activeStore, worker, history } = this.#parts;
-    const { legs } = activeStore.table.definition;
-    this.check.followLegs((old) => legs[load.known.indexOf(old)]?.path);
-    this.#closeCheck();
-    this.check = this.#createCheck(load.known.includes(null), this.check);
+    const { report, onlyLooks } = this.check;
+    const previous = report && checkAfterChange(report, activeStore.table.definition, load.known);
+    this.check.close();
+    this.check = this.#createCheck(load.known.includes(null), { previous, onlyLooks });
+    this.#writeReport();
     const resumed = await worker().load(load);
     this.loadedView = activeStore.table.view;
     await loaded(resumed);
@@ -101,26 +103,27 @@ export class Reload {
 
   /** The worker has ended. */
   async close(): Promise<void> {
-    this.#closeCheck();
+    this.check.close();
+    this.#writeReport();
     closeDevices([...this.#retired.values()].map(({ device }) => device));
     await this.#closing;
   }
 
-  /** The next check starts from the report, and recovery may have ended mismatches since it was written. */
-  #closeCheck(): void {
-    this.check.close();
+  #writeReport(): void {
     if (!this.#parts.activeStore.isReadOnly) this.check.writeReport();
   }
 
-  #createCheck(copiesEverything: boolean, previous?: ActiveCheck): ActiveCheck {
+  #createCheck(
+    copiesEverything: boolean,
+    carried: Pick<CheckHost, 'previous' | 'onlyLooks'> = {},
+  ): ActiveCheck {
     const { activeStore, worker, report } = this.#parts;
     const { definition, view } = activeStore.table;
     return new ActiveCheck({
       paths: activeStore.request.paths,
       definition,
       copiesEverything,
-      onlyLooks: previous?.onlyLooks ?? false,
-      previous: previous?.report ?? null,
+      ...carried,
       differing: view.differing,
       fixedSource: activeStore.fixedSource,
       run: (command) => worker().run(command),

@@ -90,7 +90,7 @@ export function followLegs(
   stateFile: StateFile | null | undefined,
 ): void {
   if (!stateFile) return;
-  const legPaths = legPathsIn(definition, stateFile);
+  const legPaths = legPathsIn(stateFile);
   const renames = findRenames(files.file.read().legPaths, legPaths);
   storeRenames(files, definition, renames, legPaths);
 }

@@ -1,5 +1,5 @@
 /**
- * The report of a check: the output of `check --json` and the content of STATE_DIR/NAME.check. Legs
+ * The report of a check: the output of `check --json` and a part of the mirror's record. Legs
  * are indices in `legs`.
  *
  *   first         next          end
@@ -23,7 +23,6 @@ import {
 } from '../core/json-reader.ts';
 import { throttle } from './throttle.ts';
 
-/** Of the output. The file has a version of its own. */
 export const CHECK_SCHEMA = 'mirrorctl.check/1';
 
 /** Numbers of regions. */

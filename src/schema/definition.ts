@@ -1,7 +1,6 @@
 /**
- * The definition of a mirror: what `create` writes and the administrator can change. It is stored
- * as STATE_DIR/NAME.json in exactly this shape. What the mirror records while it runs is in the
- * state file.
+ * The definition of a mirror: what `create` writes and the administrator can change. It is part of the
+ * mirror's record, and STATE_DIR/NAME.json is a copy in exactly this shape.
  */
 
 import { FORMATS } from '../core/format-versions.ts';
@@ -36,11 +35,6 @@ export interface LegDefinition {
   readonly offline?: OfflineLeg;
   /** The local disk that was at the path when the leg was defined, until its first activation. */
   readonly definedOn?: DefinedDisk;
-  /**
-   * The uuid of its record in the state file, which may still have another path. Present from a change
-   * of paths until the next activation, because the two files cannot be written together.
-   */
-  readonly recordUuid?: string;
 }
 
 export interface DefinedDisk {

@@ -16,10 +16,7 @@
  *
  * The state file is durable before a write that makes a change necessary is acknowledged.
  *
- * Legs are identified by path and offset, not by index. So the definition alone determines the
- * legs: one atomic write of it adds or removes legs, and the records of the other legs remain
- * valid. A leg without a record is out of sync in every region. While a leg gets another path, it
- * has a record for both, with the same uuid, or the definition names its record by that uuid.
+ * It is committed together with the definition (state-dir/mirror-record.ts), and has the same legs.
  *
  * Without a state file of this mirror, the log is used as the kernel would use it, with the
  * definition's `source` as the primary.
@@ -130,7 +127,7 @@ export interface StateFile extends Lineage {
   readonly isCopy?: boolean | undefined;
   /** Index in `legs`. */
   readonly primary: LegIndex;
-  /** On disk in any order; `readStateFile` returns them in the definition's. */
+  /** In the order of the definition. */
   readonly legs: readonly LegRecord[];
   readonly logTrusted: boolean;
   /** The bytes that the administrator has given up; absent if there are none. */
@@ -157,11 +154,9 @@ export interface StateFile extends Lineage {
   readonly regionCount: RegionCount;
 }
 
-/** The path of each leg, by its uuid. While a leg moves, the state file has it at two paths, so the definition decides. */
+/** The path of each leg, by its uuid. */
 export function legPathsIn(
-  { legs }: { readonly legs: readonly LegPlace[] },
   stateFile: StateFile | null | undefined,
 ): Readonly<Record<string, string>> {
-  const records = stateFile?.legs.filter((record) => legs.some((leg) => isSameLeg(leg, record)));
-  return Object.fromEntries((records ?? []).map(({ uuid, path }) => [uuid, path]));
+  return Object.fromEntries((stateFile?.legs ?? []).map(({ uuid, path }) => [uuid, path]));
 }

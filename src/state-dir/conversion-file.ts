@@ -8,9 +8,12 @@ import { attempt, MirrorError } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
 import { object, text } from '../core/json-reader.ts';
 import { formatPlace, logPlaceOf, type MirrorDefinition } from '../schema/definition.ts';
+import type { StateFile } from '../schema/recorded-state.ts';
 import { definitionReader } from './definition-reader.ts';
 import { type JsonRecord, record } from './json-file.ts';
+import { withDefinition } from './mirror-record.ts';
 import type { StatePaths } from './paths.ts';
+import { commitRecord } from './record-file.ts';
 
 export interface Conversion {
   /** Random. By it, etcd tells whether this attempt was committed. */
@@ -27,6 +30,19 @@ export function conversionRecord(name: string): JsonRecord<Conversion> {
 export function findConversion(paths: StatePaths, name: string): Conversion | null {
   const found = attempt(() => conversionRecord(name).read(paths, name));
   return found.ok ? found.value : null;
+}
+
+/** Gives the record one side of a conversion. Its legs keep their numbers, and etcd has no state here. */
+export function commitConverted(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  findState: (stored: StateFile | null) => StateFile | null = (stored) => stored,
+): void {
+  commitRecord(paths, definition, (before) => {
+    const previous = [...before.definition.legs.keys()].slice(0, definition.legs.length);
+    const stateFile = definition.log.type === 'etcd' ? null : findState(before.stateFile);
+    return { ...withDefinition({ ...before, stateFile: null }, definition, previous), stateFile };
+  });
 }
 
 export function commandToFinish({ to: { name, legs, log } }: Conversion): CommandWords {

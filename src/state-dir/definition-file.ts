@@ -1,32 +1,21 @@
 /**
- * Reads and writes the definitions of mirrors, STATE_DIR/NAME.json.
+ * Finds the mirrors of a state directory, and reads and writes the definitions in their records.
  *
- * Administrators may edit these files, so each read checks every key. An invalid file is reported
- * with the key and is never overwritten or repaired, because it may be the only record of where the
- * legs are.
+ * An invalid NAME.json is reported with the key and is never overwritten, because it may be the only file that
+ * says where the legs are.
  */
 
-import { existsSync, readdirSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { command, step } from '../core/advice.ts';
-import { attempt, MirrorError } from '../core/errors.ts';
-import { FORMATS } from '../core/format-versions.ts';
-import { announceDisks } from '../io/open/notify-udev.ts';
+import { attempt, MirrorError, tryOrNull } from '../core/errors.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { findConversion, unfinishedError } from './conversion-file.ts';
-import { currentDefinitionReader } from './definition-reader.ts';
+import { definitionReader } from './definition-reader.ts';
 import { cannotRead } from './file-errors.ts';
-import { type JsonRecord, record } from './json-file.ts';
-import type { FileKind, StatePaths } from './paths.ts';
-import { checkMirrorName, filePath, makeDirectory, nameOfDefinition } from './paths.ts';
-import { removeFile } from './write-file.ts';
-
-function definitionRecord(
-  name: string,
-  kind: FileKind = 'definition',
-): JsonRecord<MirrorDefinition> {
-  const reader = currentDefinitionReader(name);
-  return record({ kind, format: FORMATS.definition, reader, isIndented: true });
-}
+import { readJsonFile } from './json-file.ts';
+import { withDefinition } from './mirror-record.ts';
+import { checkMirrorName, filePath, nameOfDefinition, type StatePaths } from './paths.ts';
+import { commitRecord, findRecord, publishDefinition } from './record-file.ts';
 
 /** The names of all mirrors, sorted. Empty if the state directory does not exist. */
 export function listMirrors({ stateDir }: StatePaths): readonly string[] {
@@ -66,8 +55,12 @@ const KNOWN_SHOWN_MAX = 10;
 /** Null if the mirror does not exist. Throws REGISTRY_INVALID, or MIRROR_BUSY during a conversion. */
 export function findDefinition(paths: StatePaths, name: string): MirrorDefinition | null {
   checkMirrorName(name, 'existing');
-  const found = attempt(() => definitionRecord(name).read(paths, name));
-  if (found.ok) return found.value;
+  const file = filePath(paths, name, 'definition');
+  const found = attempt(() => readJsonFile(file, definitionReader(name)));
+  if (found.ok) {
+    const stored = found.value && findRecord(paths, name)?.definition;
+    return stored?.uuid === found.value?.uuid ? (stored ?? null) : found.value;
+  }
   const { key } = found.error.facts;
   const conversion = key === 'schema' ? findConversion(paths, name) : null;
   if (conversion !== null) throw unfinishedError(conversion);
@@ -78,8 +71,9 @@ export function findDefinition(paths: StatePaths, name: string): MirrorDefinitio
 
 /** The definition that an interrupted rename to `name` has prepared (mirror/changes/rename-mirror.ts). */
 export function findRenamed(paths: StatePaths, name: string): MirrorDefinition | null {
-  const found = attempt(() => definitionRecord(name, 'renamed').read(paths, name));
-  return found.ok ? found.value : null;
+  const file = filePath(paths, name, 'renamed');
+  const recorded = findRecord(paths, name)?.definition;
+  return recorded ?? tryOrNull(() => readJsonFile(file, definitionReader(name)));
 }
 
 /** Null also for an invalid definition; `mirrorctl list` reports it. */
@@ -90,17 +84,11 @@ export function findValidDefinition(paths: StatePaths, name: string): MirrorDefi
   return found.error.code === 'MIRROR_BUSY' ? (findConversion(paths, name)?.to ?? null) : null;
 }
 
-/**
- * Durable when it returns. The caller has locked the mirror. udev learns of the previous and the
- * present legs. Throws STATE_WRITE_FAILED.
- */
+/** For a change that adds or removes no leg, or a definition from etcd. See `commitRecord`. */
 export function writeDefinition(paths: StatePaths, definition: MirrorDefinition): void {
-  makeDirectory(paths.stateDir);
-  const before = findValidDefinition(paths, definition.name)?.legs ?? [];
-  definitionRecord(definition.name).write(paths, definition.name, definition);
-  const renamed = filePath(paths, definition.name, 'renamed');
-  if (existsSync(renamed)) removeFile(renamed);
-  announceDisks([...before, ...definition.legs].map(({ path }) => path));
+  commitRecord(paths, definition, (before) => withDefinition(before, definition));
+  if (findValidDefinition(paths, definition.name)?.uuid !== definition.uuid)
+    publishDefinition(paths, definition);
 }
 
 /** Stores a daemon's definition from etcd. `import` may have given etcd another address since its start. */

@@ -1,4 +1,4 @@
-/** Checks the content of NAME.json: every key by itself, then that the values fit together. */
+/** Checks a definition: every key by itself, then that the values fit together. */
 
 import path from 'node:path';
 import { attempt } from '../core/errors.ts';
@@ -32,6 +32,7 @@ import {
 } from '../schema/definition.ts';
 import { isEtcdUri } from '../schema/etcd-uri.ts';
 import { isNbdUri, parseNbdUri } from '../schema/nbd-uri.ts';
+import { withoutRecordUuids } from '../upgrade/separate-files.ts';
 import { versioned } from '../upgrade/versioned.ts';
 
 export const UUID_PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
@@ -76,7 +77,6 @@ const legDefinition = object<LegDefinition>(
     definedOn: optional(
       object({ identity: text, start: nullable(text), connection: nullable(text) }, 'refuse'),
     ),
-    recordUuid: optional(matching(UUID_PATTERN, 'a UUID')),
   },
   'refuse',
 );
@@ -94,11 +94,10 @@ const logDefinition = tagged('type', {
 
 /** Accepts only the definition of the mirror `name`. */
 export function definitionReader(name: string): Reader<MirrorDefinition> {
-  return versioned(FORMATS.definition, currentDefinitionReader(name));
+  return versioned(FORMATS.definition, currentDefinitionReader(name), withoutRecordUuids);
 }
 
-/** Like `definitionReader`, for a caller that checks the version itself. */
-export function currentDefinitionReader(name: string): Reader<MirrorDefinition> {
+function currentDefinitionReader(name: string): Reader<MirrorDefinition> {
   const readers = {
     schema: oneOf(DEFINITION_SCHEMA),
     name: oneOf(name),

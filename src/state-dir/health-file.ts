@@ -297,7 +297,7 @@ export function openHealthFiles(paths: StatePaths, name: string, isReadOnly = fa
   };
   upgradeHealthFiles(files, () => {
     const definition = findValidDefinition(paths, name);
-    return definition === null ? {} : legPathsIn(definition, findStateFile(paths, definition));
+    return legPathsIn(definition && findStateFile(paths, definition));
   });
   return files;
 }

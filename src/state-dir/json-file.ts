@@ -41,7 +41,7 @@ export interface JsonRecord<Value> {
    */
   read(paths: StatePaths, name: string, readDocument?: Reader<Value | null>): Value | null;
   /** Adds the key `schema`. Durable when it returns. Throws STATE_WRITE_FAILED. */
-  write(paths: StatePaths, name: string, document: object, mtimeSeconds?: number): void;
+  write(paths: StatePaths, name: string, document: object): void;
   /** Like `write`, for a document that depends on the stored one; see `changeFile`. */
   change(paths: StatePaths, name: string, makeDocument: () => object | null): void;
   /** Durable when it returns. Throws STATE_WRITE_FAILED. */
@@ -54,19 +54,9 @@ export function record<Value>(options: RecordOptions<Value>): JsonRecord<Value> 
   const textOf = (document: object): string =>
     `${JSON.stringify({ schema: format.schema, ...document }, null, isIndented && 2)}\n`;
   return {
-    read(paths, name, reader = anyVersion) {
-      const file = filePath(paths, name, kind);
-      const text = readText(file, hasCommands);
-      if (text === null) return null;
-      try {
-        return readEditedJson(text, reader);
-      } catch (fault) {
-        throw fault instanceof JsonFault ? invalidFile(file, fault) : fault;
-      }
-    },
-    write(paths, name, document, mtimeSeconds) {
-      replaceFile(filePath(paths, name, kind), textOf(document), mtimeSeconds);
-    },
+    read: (paths, name, reader = anyVersion) =>
+      readJsonFile(filePath(paths, name, kind), reader, hasCommands),
+    write: (paths, name, document) => replaceFile(filePath(paths, name, kind), textOf(document)),
     change(paths, name, makeDocument) {
       changeFile(filePath(paths, name, kind), () => {
         const document = makeDocument();
@@ -75,6 +65,25 @@ export function record<Value>(options: RecordOptions<Value>): JsonRecord<Value> 
     },
     remove: (paths, name) => removeFile(filePath(paths, name, kind)),
   };
+}
+
+/** Null if the file does not exist. Throws a `FileError`. */
+export function readJsonFile<Value>(
+  file: string,
+  reader: Reader<Value>,
+  hasCommands = false,
+): Value | null {
+  const text = readText(file, hasCommands);
+  return text === null ? null : readFrom(file, () => readEditedJson(text, reader));
+}
+
+/** Calls `read`, and throws a `JsonFault` of it as an error of `file`. */
+export function readFrom<Value>(file: string, read: () => Value): Value {
+  try {
+    return read();
+  } catch (fault) {
+    throw fault instanceof JsonFault ? invalidFile(file, fault) : fault;
+  }
 }
 
 /** Calls `read`. If a file is damaged, the error gets `hint`, which says how to do without it. */

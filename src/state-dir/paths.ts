@@ -85,7 +85,7 @@ const RECORDS = {
   /** Earlier states of the dirty log. */
   history: '.history',
   events: '.events',
-  /** The report of the last check. */
+  /** The report of the last check, until the record takes it over. */
   check: '.check',
   sums: '.sums',
   /** What was written since each backup. */
@@ -98,6 +98,7 @@ const RECORDS = {
   trouble: '.trouble',
   /** For how long legs have been out. */
   absences: '.absent',
+  /** The record: definition, state and mismatches. */
   stateFile: '.state.json',
   /** A rollback that is not complete. */
   rollback: '.rollback',

@@ -37,7 +37,7 @@ import { syncDirectory, withOpenFile } from '../io/syscalls/file-calls.ts';
 import { cannotWrite, writing } from './file-errors.ts';
 
 const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC, O_APPEND } = constants;
-const { O_NOFOLLOW } = constants;
+const { O_NOFOLLOW, O_NONBLOCK } = constants;
 const NEWLINE = 0x0a;
 const PAUSE_MS = 5;
 /** Only a writer that is stopped, or whose disk hangs, takes this long. The others then fail. */
@@ -61,7 +61,7 @@ export function changeFile(
   let fd: number | null = null;
   let isRenamed = false;
   try {
-    fd = openInTurn(fresh);
+    fd = openInTurn(fresh, O_WRONLY | O_CREAT);
     const text = makeText();
     if (text === null) return;
     writeDurably(fd, text, mtimeSeconds);
@@ -77,21 +77,36 @@ export function changeFile(
   }
 }
 
+/** For a file that is written in place. One that cannot be opened gets no lock, and `change` finds out why. */
+export function whileLocked(file: string, change: () => void): void {
+  let fd: number | null = null;
+  try {
+    fd = openInTurn(file, O_RDWR | O_NONBLOCK);
+  } catch (error) {
+    if (error instanceof MirrorError) throw error;
+  }
+  try {
+    change();
+  } finally {
+    if (fd !== null) closeSync(fd);
+  }
+}
+
 /** Where there are no locks, no mirror can be active, so the file is opened without one. */
-function openInTurn(fresh: string): number {
+function openInTurn(file: string, access: number): number {
   for (let waitedMs = 0; waitedMs < TURN_MS_MAX; waitedMs += PAUSE_MS) {
-    const fd = openSync(fresh, O_WRONLY | O_CREAT | O_NOFOLLOW, 0o600);
+    const fd = openSync(file, access | O_NOFOLLOW, 0o600);
     if (lockFile(fd, 'write') !== -os.constants.errno.EAGAIN) {
       // The previous writer may have renamed or removed it since it was opened.
-      const named = lstatSync(fresh, { bigint: true, throwIfNoEntry: false });
+      const named = lstatSync(file, { bigint: true, throwIfNoEntry: false });
       if (named?.ino === fstatSync(fd, { bigint: true }).ino) return fd;
     }
     closeSync(fd);
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PAUSE_MS);
   }
   const hint = 'continue or end that process, then try again';
-  const message = `cannot write ${fresh}: another process has locked it`;
-  throw new MirrorError('STATE_WRITE_FAILED', message, { path: fresh, errno: 'EAGAIN' }, hint);
+  const message = `cannot write ${file}: another process has locked it`;
+  throw new MirrorError('STATE_WRITE_FAILED', message, { path: file, errno: 'EAGAIN' }, hint);
 }
 
 /**

@@ -121,8 +121,6 @@ export interface RecognizedLeg {
 
 /** What the next activation will find. */
 export interface MirrorFacts {
-  /** Present if disks have other names than it says. Its legs are in the order of `definition`. */
-  readonly storedDefinition?: MirrorDefinition | undefined;
   /** Other machines can use the mirror, so the files of this one do not tell its past. */
   readonly isShared?: true;
   /** See `RecognizedLegs`. */

@@ -42,7 +42,7 @@ import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import { isSameLeg, keepsOneLeg } from '../schema/definition.ts';
 import type { LegRecord } from '../schema/recorded-state.ts';
 import { NEVER_IN_SYNC, type StateFile } from '../schema/recorded-state.ts';
-import { addedLeg, withSecondPlace } from '../state-dir/state-file.ts';
+import { addedLeg } from '../state-dir/mirror-record.ts';
 import { formatLastCopies } from '../status/damage-advice.ts';
 import { type LogGrowth, planFileGrowth, planLogGrowth, refuseLostFiles } from './grow-devices.ts';
 
@@ -86,7 +86,6 @@ export interface NextMirror {
   /** The previous definition, but with a moved leg at its new place: for `previousLegs`. */
   readonly before: MirrorDefinition;
   readonly definition: MirrorDefinition;
-  /** Still with the legs of the previous definition, so that it is valid for both. */
   readonly stateFile: StateFile | null;
   readonly devices: readonly OpenDevice[];
   readonly fileGrowth: readonly LengthenedFile[];
@@ -134,7 +133,7 @@ export async function planChange(
     formerCopies,
     before,
     definition,
-    stateFile: stateFile && nextStateFile(stateFile, change, before, definition, formerCopies),
+    stateFile: stateFile && nextStateFile(stateFile, before, definition, formerCopies),
     devices,
     fileGrowth,
     logGrowth: log === undefined ? null : planLogGrowth(before, definition, log),
@@ -257,22 +256,14 @@ async function findFormerCopies(
   return formerCopies;
 }
 
-/**
- * `stateFile` with the primary of `next`, and without the record of a leg whose file or device is
- * another one now; valid for both definitions. `before`: see `NextMirror`.
- */
+/** The state with the legs and the primary of `next`. `before`: see `NextMirror`. */
 export function nextStateFile(
   stateFile: StateFile,
-  change: MirrorChange,
   before: MirrorDefinition,
   next: MirrorDefinition,
   formerCopies: readonly FormerCopy[],
 ): StateFile {
   const previous = previousLegs(before, next);
-  const isReplaced = (place: LegPlace) =>
-    next.legs.some((leg, index) => previous[index] === null && isSameLeg(leg, place));
-  const { legs } =
-    change.change === 'moveLeg' ? withSecondPlace(stateFile, change.leg, change.to) : stateFile;
   // A leg that comes back from a failover may have the right version of these blocks.
   const unverified = stateFile.legs[stateFile.primary]?.damage?.unverified ?? NO_BYTES;
   const damage = storedDamage(
@@ -285,17 +276,17 @@ export function nextStateFile(
       ...(former && { identity: former.identity, isFormerCopy: true, damage }),
     };
   };
-  const added = formerCopies.filter((place) => !legs.some((record) => isSameLeg(record, place)));
+  const legs = next.legs.map(({ path, offsetBytes }, leg): LegRecord => {
+    const known = stateFile.legs[previous[leg] ?? -1];
+    return known === undefined ? newRecord({ path, offsetBytes }) : { ...known, path, offsetBytes };
+  });
   return {
     ...stateFile,
     ...(next.sizeBytes > before.sizeBytes && {
       grownFrom: Math.min(before.sizeBytes, stateFile.grownFrom ?? Infinity),
     }),
-    primary: previous[next.source] ?? stateFile.primary,
-    legs: [
-      ...legs.map((record) => (isReplaced(record) ? newRecord(record) : record)),
-      ...added.map(newRecord),
-    ],
+    primary: next.source,
+    legs,
   };
 }
 

@@ -1,7 +1,8 @@
 /** A command that fails halfway can be repeated, and one that keeps the terminal says so. */
-import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
+import fs, { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { Bench } from './run-command.ts';
+import { blockRecord } from '../stored-record.ts';
 
 const CREATE = ['create', 'm0', 'a.img', 'b.img', '--size', '1M'];
 
@@ -26,7 +27,7 @@ test('a leg replace that fails says that the new file stays, and can be repeated
   const bench = new Bench();
   await bench.run(...CREATE);
   const replace = ['leg', 'replace', 'm0', 'b.img', 'c.img'];
-  const unblock = blockDefinition(bench);
+  const unblock = blockRecord(fs, bench.paths.stateDir, 'm0');
   expect((await bench.run(...replace)).aside).toContain('c.img was created, and stays');
   unblock();
   expect((await bench.run(...replace)).code).toBe(0);

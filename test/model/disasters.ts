@@ -4,6 +4,7 @@ import { JsonFault } from '../../src/core/json-reader.ts';
 import type { LegLabel } from '../../src/schema/leg-label.ts';
 import type { StateFile } from '../../src/schema/recorded-state.ts';
 import { decodeLabel } from '../../src/upgrade/label.ts';
+import { decodeRecord, recordFile } from '../stored-record.ts';
 import type { File, Files } from './machine/files.ts';
 import { cloneFiles, PAGE, SECTOR, unitsIn } from './machine/files.ts';
 import type { Kernel } from './machine/kernel.ts';
@@ -48,8 +49,7 @@ export function freePagesOfState(kernel: Kernel): number {
 }
 
 /** The mirror has not been deactivated since its last activation. */
-export const isOpen = (kernel: Kernel): boolean =>
-  readRecord<StateFile>(kernel, 'm.state.json')?.open === true;
+export const isOpen = (kernel: Kernel): boolean => readState(kernel)?.open === true;
 
 /** So it is by the time that a mirror is defined again. */
 export function writeCachesBack({ files }: Kernel): void {
@@ -84,6 +84,11 @@ export function isCopy(kernel: Kernel, path: string): boolean {
 /** The number with which a sector is filled; NaN if it cannot be read. */
 export function valueAt({ bytes, size, unreadable }: File, offset: number): number {
   return offset >= size || unreadable.has(offset / SECTOR) ? Number.NaN : bytes.readInt32LE(offset);
+}
+
+export function readState({ files }: Kernel): StateFile | null {
+  const file = files.get(recordFile(STATE_DIRECTORY));
+  return (file && decodeRecord(file.bytes.subarray(0, file.size))?.state) ?? null;
 }
 
 export function readRecord<Content>({ files }: Kernel, name: string): Content | null {

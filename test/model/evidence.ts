@@ -6,10 +6,9 @@
 import { isCurrent } from '../../src/engine/activation/restore-state.ts';
 import type { LegLabel } from '../../src/schema/leg-label.ts';
 import { descendsFrom, NO_LINEAGE } from '../../src/schema/lineage.ts';
-import type { StateFile } from '../../src/schema/recorded-state.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { findDiffering } from './differences.ts';
-import { identityOf, isCopy, labelOf, readRecord } from './disasters.ts';
+import { identityOf, isCopy, labelOf, readState } from './disasters.ts';
 import type { Kernel } from './machine/kernel.ts';
 import { namesPath } from './printed.ts';
 import { Violation } from './steps.ts';
@@ -76,7 +75,7 @@ export function checkImport(
 
 /** A leg at hand whose label the state directory does not know. */
 export function findContradiction(kernel: Kernel, status: MirrorStatus): string | null {
-  const state = readRecord<StateFile>(kernel, 'm.state.json');
+  const state = readState(kernel);
   const contradicts = ({ path, state: use }: MirrorStatus['legs'][number]): boolean => {
     const label = labelOf(kernel, path);
     if (label === null || label.mirror !== state?.uuid || use === 'out') return false;

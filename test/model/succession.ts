@@ -14,7 +14,7 @@ import {
   copyState,
   isDefined,
   isOpen,
-  readRecord,
+  readState,
   replaceState,
   writeCachesBack,
 } from './disasters.ts';
@@ -100,7 +100,7 @@ export class Succession {
 
   /** A deactivation has recorded the time of modification of this current leg. */
   isStamped(path: string): boolean {
-    const state = readRecord<StateFile>(this.#kernel, 'm.state.json');
+    const state = readState(this.#kernel);
     const record = state?.legs.find((leg) => leg.path === path);
     return state?.open === false && record?.stamp != null && this.currentLegs.includes(path);
   }
@@ -133,7 +133,7 @@ export class Succession {
       offer,
       contradiction,
       writeCount: this.#countWrites(),
-      stateFile: readRecord<StateFile>(kernel, 'm.state.json'),
+      stateFile: readState(kernel),
       exitCode: null,
     };
     if (!isRestored || contradiction !== null || !/^(activate|check)$/.test(verb ?? '')) return;
@@ -211,7 +211,7 @@ export class Succession {
   /** An import has replaced the state of a mirror that existed. The state file is its last write. */
   #hasUpdated({ dialogue, stateFile }: Typed): boolean {
     if (!this.exists || dialogue.words[0] !== 'import') return false;
-    const present = readRecord<StateFile>(this.#kernel, 'm.state.json');
+    const present = readState(this.#kernel);
     return present !== null && !isDeepStrictEqual(present, stateFile);
   }
 

@@ -1,6 +1,6 @@
 /** What a later version has written, or what is damaged, is refused or reported by name. */
 
-import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -9,12 +9,14 @@ import { libc } from '../../src/io/syscalls/libc.ts';
 import { REPORT_BYTES } from '../../src/legs/remote/ask-server.ts';
 import { singleExport } from '../../src/nbd/server/nbd-export.ts';
 import { NbdListener } from '../../src/nbd/server/nbd-listener.ts';
+import { writeSlots } from '../../src/state-dir/slot-file.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { InProcessLeg } from '../end-to-end/support/in-process-leg.ts';
 import { InProcessMirror } from '../end-to-end/support/in-process-mirror.ts';
 import { MIB, MIRRORCTL, makeFile } from '../end-to-end/support/scratch-mirror.ts';
 import { testUnless } from '../io/scratch-devices.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { recordFile, splitRecord, storedRecord } from '../stored-record.ts';
 import { WAIT_LIMIT } from '../wait-limit.ts';
 
 const LATER = 'of a later mirrorctl';
@@ -49,6 +51,15 @@ function upgrade(file) {
   return readFileSync(file, 'utf8');
 }
 
+/** The same for the record, whose slots have checksums. */
+function upgradeRecord(stateDir) {
+  const schema = 'mirrorctl.sidecar/15';
+  const options = { reservedBytes: 0, detectsCopy: false };
+  const { definition } = storedRecord(fs, stateDir);
+  writeSlots(recordFile(stateDir), { schema, definition }, options);
+  return readFileSync(recordFile(stateDir), 'utf8');
+}
+
 const primaries = async (mirror) => (await mirror.status()).legs.filter(({ primary }) => primary);
 
 test('without a readable state file no leg is called the primary', async () => {
@@ -56,7 +67,7 @@ test('without a readable state file no leg is called the primary', async () => {
   const file = path.join(mirror.stateDir, 'm.state.json');
   expect(await primaries(mirror)).toMatchObject([{ index: 1 }]);
 
-  const later = upgrade(file);
+  const later = upgradeRecord(mirror.stateDir);
   expect(await primaries(mirror)).toEqual([]);
   expect((await mirror.status()).attention.status).toContain(`sidecar/15 ${LATER}`);
   const named = await mirror.run('activate', 'm', '--detach', '--source', '0', '--yes');
@@ -87,7 +98,9 @@ test('a label of a later version stops the activation, and a damaged one is name
 
 test('an unreadable report of a check is shown, and only a damaged one is replaced', async () => {
   const mirror = await checkedMirror();
+  splitRecord(fs, mirror.stateDir);
   const file = path.join(mirror.stateDir, 'm.check');
+  writeFileSync(file, readFileSync(file, 'utf8').replace('check/1', 'check/2'));
   const later = upgrade(file);
   for (const start of [() => {}, () => mirror.activate()]) {
     await start();

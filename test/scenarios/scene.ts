@@ -30,7 +30,7 @@ const WRITTEN_BY_DAEMON = /^(?!state\/m\.json$|etcd m\/(table|primary)$|status$|
 /** After a deactivation, a leg server records it, and the daemon prints its last message. */
 const WRITTEN_LATE = /^(server\/|state\/m\.messages)/;
 /** With etcd, a leg gets a label seconds after a write, and a daemon copies the table that it loads. */
-const WRITTEN_FOR_ETCD = /^(\w\.img changed|etcd m\/label\/|state\/m\.json)/;
+const WRITTEN_FOR_ETCD = /^(\w\.img changed|etcd m\/label\/|state\/m\.(state\.)?json)/;
 const DRY_RUNS_MAX = 10;
 
 export class Scene {
@@ -228,7 +228,7 @@ export class Scene {
         (name) => !(comparesLegs && name.startsWith('server/legs/')),
       );
       // A scheduled check may begin at any time, and the status shows it.
-      const hasCheckBegun = words[0] !== 'check' && changed.includes('state/m.check');
+      const hasCheckBegun = words[0] !== 'check' && changed.includes('state/m.state.json');
       const mayBeOthers = changed.every(
         (name) => writers.some((one) => one.test(name)) || (hasCheckBegun && name === 'status'),
       );

@@ -18,6 +18,7 @@ function readReport(name: string) {
     name,
     uuid,
     legs: legs.map((leg: string) => ({ path: leg })),
+    log: { type: 'core' },
     regionSizeBytes,
     sizeBytes: regionCount * regionSizeBytes,
   };
@@ -42,9 +43,8 @@ test('an attachment has the settings that its device had before', () => {
   expect(readAttachment({ stateDir }, 'm')?.queue).toMatchObject({ scheduler: 'mq-deadline' });
 });
 
-test('a definition names the records of renamed disks, and the disk of a new leg', () => {
+test('a definition that names the records of renamed disks is read, with the disk of a new leg', () => {
   const { legs } = readDefinition({ stateDir: FIXTURES }, 'm');
-  expect(legs).toEqual(readFixture('m.json').legs);
-  expect(legs.map(({ recordUuid }) => recordUuid?.length)).toEqual([36, 36, undefined]);
+  expect(legs).toEqual(readFixture('m.json').legs.map(({ recordUuid: _, ...leg }) => leg));
   expect(legs[2].definedOn.identity).toBe('disk t10.ATA DISK SERIALc');
 });

@@ -7,7 +7,9 @@ import type { CheckReport } from '../../src/schema/check-report.ts';
 import { EMPTY_TALLY } from '../../src/schema/check-report.ts';
 import type { LegPlace } from '../../src/schema/definition.ts';
 import { readCheckFile, writeCheckReport } from '../../src/state-dir/check-file.ts';
+import { withState } from '../../src/state-dir/mirror-record.ts';
 import { filePath } from '../../src/state-dir/paths.ts';
+import { commitRecord } from '../../src/state-dir/record-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { HOME } from './example-definition.ts';
 
@@ -37,13 +39,13 @@ function newStatePaths() {
 test('a report is read as it was written', () => {
   const paths = newStatePaths();
   expect(readCheckFile(paths, HOME).report).toBe(null);
-  writeCheckReport(paths, HOME.name, REPORT);
+  writeCheckReport(paths, HOME, REPORT);
   expect(readCheckFile(paths, HOME).report).toEqual(REPORT);
 });
 
-test('a report of another mirror, or with another region size, is ignored', () => {
+test('a separate report of another mirror, or with another region size, is ignored', () => {
   const paths = newStatePaths();
-  writeCheckReport(paths, HOME.name, REPORT);
+  writeFileSync(filePath(paths, HOME.name, 'check'), JSON.stringify(REPORT));
   for (const definition of [
     { ...HOME, uuid: '00000000-0000-4000-8000-000000000000' },
     { ...HOME, regionSizeBytes: byteCount(HOME.regionSizeBytes * 2) },
@@ -60,17 +62,18 @@ describe('after a change of the mirror, the report of an earlier check', () => {
 
   test('lists the mismatches of the remaining legs, and can be continued', () => {
     const paths = newStatePaths();
-    writeCheckReport(paths, HOME.name, REPORT);
+    writeCheckReport(paths, HOME, REPORT);
     const found = readCheckFile(paths, { ...HOME, legs: [c, b, a] }).report;
     expect(found).toMatchObject({ state: 'paused', next: 3, repairFrom: 1, differing: [1, 1] });
     expect(found?.findings[0]?.hashes).toEqual([
       { leg: 2, sha256: hashOfA },
       { leg: 1, sha256: hashOfB },
     ]);
+    commitRecord(paths, HOME, (before) => withState(before, { ...HOME, legs: [a, c] }, null));
     const other = readCheckFile(paths, { ...HOME, legs: [a, c] }).report;
     expect(other).toMatchObject({ repairFrom: null, findings: [], differing: [1, 1] });
     expect(other?.state).toBe('outdated');
-    writeCheckReport(paths, HOME.name, other as CheckReport);
+    writeCheckReport(paths, { ...HOME, legs: [a, c] }, other as CheckReport);
     expect(readCheckFile(paths, { ...HOME, legs: [a, c] }).report).toEqual(other);
   });
 
@@ -81,10 +84,10 @@ describe('after a change of the mirror, the report of an earlier check', () => {
   ])('lists the mismatches of the remaining regions, of %i', (count, expected) => {
     const paths = newStatePaths();
     const definition = { ...HOME, sizeBytes: byteCount(count * HOME.regionSizeBytes) };
-    writeCheckReport(paths, HOME.name, REPORT);
+    writeCheckReport(paths, HOME, REPORT);
     const found = readCheckFile(paths, definition).report;
     expect(found).toMatchObject({ regionCount: count, ...expected });
-    writeCheckReport(paths, HOME.name, found as CheckReport);
+    writeCheckReport(paths, definition, found as CheckReport);
     expect(readCheckFile(paths, definition).report).toEqual(found);
   });
 });

@@ -79,7 +79,7 @@ test('every kind of definition is read as it was written', () => {
 test('writing a definition leaves no temporary file', () => {
   const paths = newStatePaths();
   writeDefinition(paths, HOME);
-  expect(readdirSync(paths.stateDir)).toEqual(['home.json']);
+  expect(readdirSync(paths.stateDir)).toEqual(['home.json', 'home.state.json']);
 });
 
 test('reading an unknown mirror fails and lists the existing ones', () => {

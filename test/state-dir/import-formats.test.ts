@@ -22,7 +22,8 @@ const label = decodeLabel(fs.readFileSync(path.join(stateDir, 'label-2'), 'utf8'
 test('the stored label, report and incidents are read', () => {
   expect(label).toMatchObject({ inSync: '11', protections: 'checksums hooks' });
   const voters = ['/tmp/legs/a', '/tmp/legs/b'];
-  const definition = { ...label, uuid: label.mirror, legs: voters.map((leg) => ({ path: leg })) };
+  const legs = voters.map((leg) => ({ path: leg }));
+  const definition = { ...label, uuid: label.mirror, legs, log: { type: 'core' } };
   expect(readCheckFile({ stateDir }, definition).report.imported).toEqual({
     uncompared: [0, 4],
     voters,

@@ -1,4 +1,4 @@
-/** Reading and writing state files, and matching their legs with the definition. */
+/** The state in a mirror's record, and the separate state files of 0.9.0. */
 import fs, { mkdirSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import path from 'node:path';
@@ -6,10 +6,15 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { byteCount, legIndex } from '../../src/core/units.ts';
 import type { LegDefinition } from '../../src/schema/definition.ts';
 import { NEVER_IN_SYNC } from '../../src/schema/recorded-state.ts';
-import { listMirrors, writeDefinition } from '../../src/state-dir/definition-file.ts';
+import {
+  listMirrors,
+  readDefinition,
+  writeDefinition,
+} from '../../src/state-dir/definition-file.ts';
 import type { StatePaths } from '../../src/state-dir/paths.ts';
 import { readStateFile, writeStateFile } from '../../src/state-dir/state-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
+import { recordFile, storedState } from '../stored-record.ts';
 import { HOME, recordOf, stateFileOf } from './example-definition.ts';
 
 const [A, B] = HOME.legs as readonly [LegDefinition, LegDefinition];
@@ -29,7 +34,7 @@ function newStatePaths(): StatePaths {
 
 test('a state file is read as it was written', () => {
   const paths = newStatePaths();
-  writeStateFile(paths, 'home', STATE);
+  writeStateFile(paths, HOME, STATE);
   expect(readStateFile(paths, HOME)).toEqual({ ok: true, value: STATE });
 });
 
@@ -43,15 +48,15 @@ test('a state file whose time cannot be set does not pass for a copy', () => {
     syncBuiltinESMExports();
   });
   const paths = newStatePaths();
-  writeStateFile(paths, 'home', STATE);
+  writeStateFile(paths, HOME, STATE);
   expect(setTimes).toHaveBeenCalled();
   expect(readStateFile(paths, HOME)).toEqual({ ok: true, value: STATE });
 });
 
-describe('the legs of the state file are matched with those of the definition by path and offset:', () => {
+describe('the legs of a separate state file are matched with those of the definition by path and offset:', () => {
   const read = (...legs: LegDefinition[]) => {
     const paths = newStatePaths();
-    writeStateFile(paths, 'home', STATE);
+    writeFileSync(recordFile(paths.stateDir, 'home'), JSON.stringify(STATE));
     return readStateFile(paths, { ...HOME, legs });
   };
 
@@ -81,14 +86,54 @@ describe('the legs of the state file are matched with those of the definition by
   });
 });
 
+test('each leg keeps its state when two disks exchange their names', () => {
+  const paths = newStatePaths();
+  writeStateFile(paths, HOME, STATE);
+  const exchanged = { ...HOME, legs: [B, A] };
+  const legs = [
+    { ...STATE.legs[0], ...B },
+    { ...STATE.legs[1], ...A },
+  ];
+  expect(readStateFile(paths, exchanged)).toEqual({ ok: true, value: { ...STATE, legs } });
+  writeDefinition(paths, exchanged);
+  expect(storedState(fs, paths.stateDir, 'home')).toEqual({ ...STATE, legs });
+});
+
+test('the record has the definition if NAME.json cannot be rewritten, and the next commit does that', () => {
+  const paths = newStatePaths();
+  writeDefinition(paths, HOME);
+  const copy = path.join(paths.stateDir, 'home.json');
+  const readCopy = (): unknown => JSON.parse(fs.readFileSync(copy, 'utf8'));
+  mkdirSync(`${copy}.new`);
+  const changed = { ...HOME, legs: [A, C] };
+  writeDefinition(paths, changed);
+  expect([readDefinition(paths, 'home'), readCopy()]).toEqual([changed, HOME]);
+  fs.rmdirSync(`${copy}.new`);
+  writeStateFile(paths, changed, STATE);
+  expect(readCopy()).toEqual(changed);
+});
+
+test('a record without a valid slot is an error, and only a new state replaces it', () => {
+  const paths = newStatePaths();
+  writeDefinition(paths, HOME);
+  writeStateFile(paths, HOME, STATE);
+  const file = recordFile(paths.stateDir, 'home');
+  writeFileSync(file, fs.readFileSync(file, 'utf8').replaceAll('"session":3', '"session":2'));
+  const error = { code: 'REGISTRY_INVALID', message: expect.stringContaining('is corrupt') };
+  expect(readStateFile(paths, HOME)).toMatchObject({ ok: false, error });
+  expect(() => writeDefinition(paths, HOME)).toThrow('is corrupt');
+  writeStateFile(paths, HOME, STATE);
+  expect(readStateFile(paths, HOME)).toEqual({ ok: true, value: STATE });
+});
+
 test('a mirror that was never active has no state file', () => {
   expect(readStateFile(newStatePaths(), HOME)).toEqual({ ok: true, value: null });
 });
 
 test('the state file of an earlier mirror with the same name is ignored', () => {
   const paths = newStatePaths();
-  const legs = [...STATE.legs, recordOf(C, 2, { missesSince: 1 })];
-  writeStateFile(paths, 'home', { ...STATE, legs, uuid: HOME.uuid.replace('0', 'f') });
+  const uuid = HOME.uuid.replace('0', 'f');
+  writeStateFile(paths, { ...HOME, uuid }, { ...STATE, uuid });
   expect(readStateFile(paths, HOME)).toEqual({ ok: true, value: null });
 });
 
@@ -139,6 +184,6 @@ test('an unreadable state file is returned as an error', () => {
 test('a state file is not listed as a mirror', () => {
   const paths = newStatePaths();
   writeDefinition(paths, HOME);
-  writeStateFile(paths, 'home', { ...STATE, sizeBytes: byteCount(0) });
+  writeStateFile(paths, HOME, { ...STATE, sizeBytes: byteCount(0) });
   expect(listMirrors(paths)).toEqual(['home']);
 });

@@ -49,7 +49,7 @@ function filesOf(paths: StatePaths, name: string) {
     stateFile: filePath(paths, name, 'stateFile'),
     history: filePath(paths, name, 'history'),
     events: filePath(paths, name, 'events'),
-    check: filePath(paths, name, 'check'),
+    check: filePath(paths, name, 'stateFile'),
     control: filePath(paths, name, 'controlSocket'),
     nbd: filePath(paths, name, 'nbdSocket'),
   };

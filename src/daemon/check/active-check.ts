@@ -19,12 +19,7 @@ import type { CheckEvent, MirrorEvent } from '../../engine/effect.ts';
 import { type CheckReport, isComplete } from '../../schema/check-report.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { CheckFile } from '../../state-dir/check-file.ts';
-import {
-  adaptReport,
-  readCheckFile,
-  refuseLaterReport,
-  writeCheckReport,
-} from '../../state-dir/check-file.ts';
+import { readCheckFile, refuseLaterReport, writeCheckReport } from '../../state-dir/check-file.ts';
 import { thawed, whenThawed } from '../../state-dir/frozen-directory.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import type { EngineSnapshot } from '../../status/observation.ts';
@@ -51,7 +46,7 @@ export interface CheckHost {
   readonly fixedSource: LegIndex | null;
   /** `onlyLooks` of the check of the previous table; the report does not store it. */
   readonly onlyLooks?: boolean;
-  /** The report of the previous table. Its file is older while the state directory is slow or frozen. */
+  /** The report of the previous table, carried over to this one. The record is older while the state directory is slow or frozen. */
   readonly previous?: CheckReport | null;
   run(command: EngineCommand): Promise<EngineSnapshot>;
   report(notice: Notice): void;
@@ -86,9 +81,7 @@ export class ActiveCheck {
     this.#host = host;
     this.onlyLooks = host.onlyLooks ?? false;
     const { paths, definition, differing, previous } = host;
-    this.#file = previous
-      ? { report: adaptReport(previous, definition), error: null }
-      : readCheckFile(paths, definition);
+    this.#file = previous ? { report: previous, error: null } : readCheckFile(paths, definition);
     const { report } = this.#file;
     this.#recorder = new CheckRecorder(definition, report, differing, () => new Date());
     if (host.copiesEverything && report !== null && !isUnfinished(report)) {
@@ -160,12 +153,7 @@ export class ActiveCheck {
     else if (this.report?.state === 'running') this.#recorder.update({ state: 'stopped' });
     if (isReadOnly) return;
     await thawed();
-    writeCheckReport(this.#host.paths, this.#host.definition.name, this.report as CheckReport);
-  }
-
-  /** See `CheckRecorder.followLegs`. */
-  followLegs(pathOf: (leg: LegIndex) => string | undefined): void {
-    this.#recorder.followLegs(pathOf);
+    writeCheckReport(this.#host.paths, this.#host.definition, this.report as CheckReport);
   }
 
   /** The engine has ended without stopping the check. The next one continues from the report. */
@@ -246,7 +234,7 @@ export class ActiveCheck {
 
   #write(report: CheckReport): void {
     try {
-      writeCheckReport(this.#host.paths, this.#host.definition.name, report);
+      writeCheckReport(this.#host.paths, this.#host.definition, report);
     } catch (error) {
       const text = `check report not written: ${expected(error).message}`;
       this.#host.report(notice('check-unkept', 'warning', text));

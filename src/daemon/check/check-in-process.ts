@@ -247,7 +247,7 @@ class CheckRun {
   #keep(report: CheckReport): void {
     const { paths, table, keepsReport } = this.#mirror;
     if (!keepsReport) return;
-    const written = attempt(() => writeCheckReport(paths, table.definition.name, report));
+    const written = attempt(() => writeCheckReport(paths, table.definition, report));
     if (!written.ok) this.#failed.reject(written.error);
   }
 }

@@ -8,7 +8,6 @@
 
 import { type ByteRanges, endOf, joinRanges, overlaps } from '../../core/byte-ranges.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
-import { type LegIndex, legIndex } from '../../core/units.ts';
 import { valueRuns } from '../../core/value-runs.ts';
 import { UNCOMPARED } from '../../engine/trust/sync-map.ts';
 import type { CheckFinding, CheckReport, Damage } from '../../schema/check-report.ts';
@@ -190,17 +189,6 @@ export class CheckRecorder {
     }
     this.update({ imported: { uncompared: [], voters: [] } });
     return true;
-  }
-
-  /**
-   * The report names legs by their paths, which two disks may have exchanged. `pathOf`: the path of a leg in
-   * the next table; undefined if it has left.
-   */
-  followLegs(pathOf: (leg: LegIndex) => string | undefined): void {
-    const report = this.#report;
-    if (report === null) return;
-    const legs = report.legs.map((path, leg) => pathOf(legIndex(leg)) ?? path);
-    this.#report = { ...report, legs };
   }
 
   add(finding: CheckFinding): void {

@@ -190,7 +190,7 @@ export function previousLegs(
 
 /** Ends the stage `joining`. Call it once log and state file record where the new legs are out of sync. */
 export function clearJoining(definition: MirrorDefinition): MirrorDefinition {
-  const legs = definition.legs.map(({ definedOn: _, recordUuid: __, ...leg }) =>
+  const legs = definition.legs.map(({ definedOn: _, ...leg }) =>
     leg.stage === 'leaving' ? leg : withoutStage(leg),
   );
   return { ...definition, legs };

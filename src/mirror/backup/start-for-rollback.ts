@@ -26,12 +26,7 @@ import type { LegDefinition, LegPlace, MirrorDefinition } from '../../schema/def
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
-import {
-  findStateFile,
-  readStateFile,
-  withSecondPlace,
-  writeStateFile,
-} from '../../state-dir/state-file.ts';
+import { findStateFile } from '../../state-dir/state-file.ts';
 import type { MirrorFacts } from '../../store/mirror-store.ts';
 import { planActivation, startCommand } from '../activation/activate-mirror.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -197,9 +192,6 @@ function provide(
     // The activation itself follows disks that have other names now.
     const stored = readDefinition(paths, name);
     const [from, to] = [stored.legs[moved], next.legs[moved] as LegDefinition];
-    const read = readStateFile(paths, stored);
-    if (from && read.ok && read.value)
-      writeStateFile(paths, name, withSecondPlace(read.value, from, to));
     const legs = from ? stored.legs.with(moved, to) : stored.legs;
     // The activation would leave these out.
     const otherDisks = losses.filter(({ isUnchosen }) => isUnchosen);

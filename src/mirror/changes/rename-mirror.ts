@@ -1,10 +1,10 @@
 /**
  * Gives an inactive mirror another name:
  *
- *   NEW.renamed ─▶ copy records and log to NEW.* ─▶ OLD.json becomes NEW.json ─▶ write it ─▶ remove OLD.*
+ *   record of NEW ─▶ copy other files and log to NEW.* ─▶ OLD.json becomes NEW.json ─▶ write it ─▶ remove OLD.*
  *
  * The third step is one rename(2), so after a crash exactly one of the names is a mirror, and has all
- * files. Until the fourth, NEW.json contains the old name, and NEW.renamed is read in its place
+ * files. Until the fourth, NEW.json contains the old name, and the record is read in its place
  * (state-dir/definition-file.ts). Links instead of copies would let a later mirror of the other name write
  * to the files of this one. Legs are recognized by uuids; their labels get the name at the next
  * activation.
@@ -16,13 +16,16 @@ import { existsSync, lstatSync } from 'node:fs';
 import { attempt, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
+import { readCheckFile } from '../../state-dir/check-file.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
-import { findRenamed, readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
+import { findRenamed, readDefinition } from '../../state-dir/definition-file.ts';
 import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
+import type { MirrorRecord } from '../../state-dir/mirror-record.ts';
 import { filePath, recordPaths, type StatePaths } from '../../state-dir/paths.ts';
+import { publishDefinition, startRecord } from '../../state-dir/record-file.ts';
 import { moveSideFile } from '../../state-dir/side-file.ts';
-import { findStateFile, writeStateFile } from '../../state-dir/state-file.ts';
-import { copyFile, moveFile, removeFile, replaceFile } from '../../state-dir/write-file.ts';
+import { readStateFile } from '../../state-dir/state-file.ts';
+import { copyFile, moveFile, removeFile } from '../../state-dir/write-file.ts';
 import { isLogRestored } from '../../store/files/restored-log.ts';
 import { refuseExisting } from '../create/create-mirror.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -82,12 +85,17 @@ function withName(paths: StatePaths, definition: MirrorDefinition, name: string)
   return { ...definition, name, log: { ...log, path } };
 }
 
-/** Copies have new times, so the state file records what those of the originals have shown. */
-function copyCrashedState(paths: StatePaths, definition: MirrorDefinition, name: string): void {
-  const stateFile = findStateFile(paths, definition);
-  if (stateFile?.open !== true) return;
-  const isCopy = isLogRestored({ definition, stateFile }) || undefined;
-  writeStateFile(paths, name, { ...stateFile, isCopy });
+/** Copies have new times, so the state records what those of the originals have shown. */
+function renameRecord(
+  paths: StatePaths,
+  before: MirrorDefinition,
+  after: MirrorDefinition,
+): MirrorRecord {
+  const read = readStateFile(paths, before);
+  if (!read.ok) throw read.error;
+  const isCopy = isLogRestored({ definition: before, stateFile: read.value }) || undefined;
+  const check = readCheckFile(paths, before).report;
+  return { definition: after, stateFile: read.value && { ...read.value, isCopy }, check };
 }
 
 function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefinition): void {
@@ -97,24 +105,24 @@ function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefi
   ];
   const [sources, targets] = [filesOf(before.name), filesOf(after.name)];
   const moved = new Map(MOVED.map((kind) => [filePath(paths, before.name, kind), kind]));
+  const record = renameRecord(paths, before, after);
   // Completes an earlier rename that was interrupted.
-  if (existsSync(filePath(paths, before.name, 'renamed'))) writeDefinition(paths, before);
+  publishDefinition(paths, before);
   const copied = attempt(() => {
-    replaceFile(filePath(paths, after.name, 'renamed'), JSON.stringify(after));
+    startRecord(paths, record);
     for (const [index, target] of targets.entries()) {
+      if (target === filePath(paths, after.name, 'stateFile')) continue;
       removeFile(target);
       const source = sources[index] ?? '';
       if (!moved.has(source) && existsSync(source)) copyFile(source, target);
     }
-    copyCrashedState(paths, before, after.name);
   });
   if (!copied.ok) {
-    for (const file of [...targets, filePath(paths, after.name, 'renamed')])
-      attempt(() => removeFile(file));
+    for (const file of targets) attempt(() => removeFile(file));
     throw copied.error;
   }
   moveFile(filePath(paths, before.name, 'definition'), filePath(paths, after.name, 'definition'));
-  writeDefinition(paths, after);
+  publishDefinition(paths, after);
   for (const [file, kind] of moved) {
     if (existsSync(file)) attempt(() => moveSideFile(file, filePath(paths, after.name, kind)));
   }

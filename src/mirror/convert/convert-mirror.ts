@@ -15,18 +15,20 @@ import { isSameLeg, logPlaceOf, type MirrorDefinition } from '../../schema/defin
 import { readCheckFile, writeCheckReport } from '../../state-dir/check-file.ts';
 import {
   type Conversion,
+  commitConverted,
   conversionRecord,
   findConversion,
   unfinishedError,
 } from '../../state-dir/conversion-file.ts';
-import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
+import { readDefinition } from '../../state-dir/definition-file.ts';
 import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { checkMirrorName, filePath, type StatePaths } from '../../state-dir/paths.ts';
+import { publishDefinition } from '../../state-dir/record-file.ts';
 import { writeSettings } from '../../state-dir/settings-file.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { admitByFiles } from '../../status/admit.ts';
 import type { ConversionSteps } from '../../store/mirror-store.ts';
-import { openStore, withConversion } from '../../store/open-store.ts';
+import { withConversion } from '../../store/open-store.ts';
 import { refuseAttached } from '../changes/remove-mirror.ts';
 import { refuseClients } from '../changes/rename-mirror.ts';
 import { logDefinitionOf, newLogFile } from '../create/plan-mirror.ts';
@@ -100,7 +102,7 @@ async function resume(
   options: ConvertOptions,
 ): Promise<boolean> {
   if (!(await withConversion(paths, begun, (steps) => steps.isCommitted()))) {
-    if (!options.dryRun) await undo(paths, begun);
+    if (!options.dryRun) undo(paths, begun);
     return false;
   }
   if (!isAsRequested(paths, begun.to, options)) throw unfinishedError(begun);
@@ -132,6 +134,8 @@ function isAsRequested(
 
 async function carryOut(paths: StatePaths, plan: ConversionPlan): Promise<void> {
   const { id, from, to } = plan;
+  // First, because files without a record can be read only with their definition.
+  commitConverted(paths, from);
   conversionRecord(to.name).write(paths, to.name, { id, from, to });
   const isDone = await withConversion(paths, plan, async (steps) => {
     await steps.commit(plan.mirror);
@@ -140,7 +144,7 @@ async function carryOut(paths: StatePaths, plan: ConversionPlan): Promise<void> 
     return true;
   });
   if (isDone) return;
-  await undo(paths, plan);
+  undo(paths, plan);
   throw changedError(to.name);
 }
 
@@ -149,9 +153,9 @@ function changedError(name: string): MirrorError {
   return new MirrorError('MIRROR_BUSY', message, { mirror: name }, [retry('look at its status')]);
 }
 
-async function undo(paths: StatePaths, { from }: Conversion): Promise<void> {
-  if ((await openStore(paths, from)).shared) removeFile(filePath(paths, from.name, 'stateFile'));
-  writeDefinition(paths, from);
+function undo(paths: StatePaths, { from }: Conversion): void {
+  commitConverted(paths, from);
+  publishDefinition(paths, from);
 }
 
 /** Each step can be repeated. */
@@ -167,12 +171,11 @@ async function finish(
   for (const { log } of [from, to]) if (log.type === 'disk' && log.ours) removeFile(log.path);
   for (const kind of ['sums', 'changes'] as const) removeFile(filePath(paths, name, kind));
   // The schedule of checks goes on from the report. What it has found was repaired since.
-  const { report } = readCheckFile(paths, from);
-  if (report !== null && report.state !== 'outdated') {
-    const legs = to.legs.map(({ path }) => path);
-    writeCheckReport(paths, name, { ...report, legs, differing: [], findings: [], damage: [] });
-  }
+  commitConverted(paths, to);
+  const { report } = readCheckFile(paths, to);
+  if (report !== null)
+    writeCheckReport(paths, to, { ...report, differing: [], findings: [], damage: [] });
   writeSettings(paths, to, pairs);
   const logs = to.log.type === 'disk' && to.log.ours ? [newLogFile(to.log.path, to)] : [];
-  createFiles(logs, () => writeDefinition(paths, to));
+  createFiles(logs, () => publishDefinition(paths, to));
 }

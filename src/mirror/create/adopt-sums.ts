@@ -103,13 +103,14 @@ function fetchSums(uri: string, file: string): Promise<StoredTable> {
 /** The open zones of the server await a decision. The leg may be longer than the mirror. Throws a `FileError`. */
 function finishFile(
   paths: StatePaths,
-  { name, uuid, sizeBytes }: MirrorDefinition,
+  definition: MirrorDefinition,
   stateFile: StateFile,
   table: StoredTable,
 ): void {
+  const { name, uuid, sizeBytes } = definition;
   const undecided = commonBytes(table.openRanges, [{ offset: 0, length: sizeBytes }]);
   if (undecided.length > 0)
-    writeStateFile(paths, name, withDoubt(stateFile, { undecided, isIncomplete: true }));
+    writeStateFile(paths, definition, withDoubt(stateFile, { undecided, isIncomplete: true }));
   const header: SumsHeader = {
     schema: SUMS_SCHEMA,
     uuid,

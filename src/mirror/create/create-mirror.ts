@@ -22,16 +22,20 @@ import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { etcdUriOf, isEtcdUri } from '../../schema/etcd-uri.ts';
 import { loneLegIncident } from '../../schema/lone-leg.ts';
 import { describePartial, isPartial, partialSourceIncident } from '../../schema/partial-leg.ts';
+import type { StateFile } from '../../schema/recorded-state.ts';
 import type { SettingPair } from '../../schema/settings/setting-rules.ts';
 import { initialSettings, overlay, refuseUnfit } from '../../schema/settings/setting-rules.ts';
 import { NO_TROUBLE, type StoredIncident } from '../../schema/trouble-record.ts';
 import { findDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { TROUBLE } from '../../state-dir/health-file.ts';
 import { findDaemon, lockMirror } from '../../state-dir/mirror-lock.ts';
+import { findByPlace } from '../../state-dir/mirror-record.ts';
 import { checkMirrorName, filePath, type StatePaths } from '../../state-dir/paths.ts';
+import { dropRecord, publishDefinition, startRecord } from '../../state-dir/record-file.ts';
 import { writeSettings } from '../../state-dir/settings-file.ts';
 import { writeSignatures } from '../../state-dir/signatures-file.ts';
-import { findStateFile, writeStateFile } from '../../state-dir/state-file.ts';
+import { readStateFile } from '../../state-dir/state-file.ts';
+import { removeQuietly } from '../../state-dir/write-file.ts';
 import { formatLastCopies } from '../../status/damage-advice.ts';
 import { findUnprovedLeg, plainFlagFor } from '../../store/etcd-trust.ts';
 import { fetchDefinition, openStore } from '../../store/open-store.ts';
@@ -84,16 +88,14 @@ export async function prepareCreation(
       if (makes.some((file) => file.path === log)) rmSync(log, { force: true });
       createFiles(makes, () => {
         writeNewLog(definition, makes);
-        if (input.stateFile !== null) writeStateFile(paths, definition.name, input.stateFile);
         if (incidents.length > 0)
           TROUBLE.write(paths, definition.name, {
             ...NO_TROUBLE,
             uuid: definition.uuid,
             incidents,
           });
-        writeRecords?.();
         if (signatures.length > 0) writeSignatures(paths, definition, signatures);
-        writeNewMirror(paths, definition, settings);
+        writeNewMirror(paths, definition, settings, input.stateFile, writeRecords);
       });
     }).catch((error: unknown) => {
       throw afterStore(expected(error), definition);
@@ -237,7 +239,10 @@ function findForgotten(
   { definition, input, firstActivation: plan }: NewMirror,
 ): string | null {
   const uuid = input.found[plan.primary]?.label?.mirror ?? definition.uuid;
-  const copies = recordedCopies(definition, findStateFile(paths, { ...definition, uuid }));
+  const left = readStateFile(paths, { ...definition, uuid }, (known, { legs }) =>
+    findByPlace(known, legs),
+  );
+  const copies = recordedCopies(definition, left.ok ? left.value : null);
   const answer = findLastCopies(copies, { change: 'activate', plan, dropsSums: false });
   return formatLastCopies(definition, answer);
 }
@@ -277,17 +282,23 @@ function storeAddress(paths: StatePaths, definition: MirrorDefinition): void {
   }
 }
 
-/** The definition is last, because with it the mirror exists. The caller has locked the name. */
+/** NAME.json is last, because with it the mirror exists. The caller has locked the name. */
 export function writeNewMirror(
   paths: StatePaths,
   definition: MirrorDefinition,
   settings: readonly SettingPair[] = [],
+  stateFile: StateFile | null = null,
+  writeRecords?: () => void,
 ): void {
-  writeSettings(paths, definition, overlay(initialSettings(definition), settings));
   try {
-    writeDefinition(paths, definition);
+    startRecord(paths, { definition, stateFile, check: null });
+    writeRecords?.();
+    writeSettings(paths, definition, overlay(initialSettings(definition), settings));
+    publishDefinition(paths, definition);
   } catch (error) {
-    rmSync(filePath(paths, definition.name, 'settings'), { force: true });
+    removeQuietly(filePath(paths, definition.name, 'settings'));
+    // The state of an import has the damage that its legs are known to have.
+    if (stateFile === null) dropRecord(paths, definition.name);
     throw error;
   }
 }

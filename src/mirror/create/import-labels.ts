@@ -48,7 +48,7 @@ import { overlay } from '../../schema/settings/setting-rules.ts';
 import { NO_TROUBLE } from '../../schema/trouble-record.ts';
 import { writeCheckReport } from '../../state-dir/check-file.ts';
 import { TROUBLE } from '../../state-dir/health-file.ts';
-import { filePath, makeDirectory, type StatePaths } from '../../state-dir/paths.ts';
+import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { LACKS } from '../../status/leg-problem.ts';
 import { adoptSums } from './adopt-sums.ts';
@@ -120,10 +120,8 @@ export async function prepareImport(
   const comparison = orderComparison(definition, null, wholeOf(definition));
   const writeRecords = (): void => {
     // It is unknown what was written since these were.
-    for (const kind of ['sums', 'changes', 'check'] as const)
-      removeFile(filePath(paths, name, kind));
-    makeDirectory(paths.stateDir);
-    if (current.length > 1) writeCheckReport(paths, name, comparison);
+    for (const kind of ['sums', 'changes'] as const) removeFile(filePath(paths, name, kind));
+    if (current.length > 1) writeCheckReport(paths, definition, comparison);
   };
   return {
     ...mirror,

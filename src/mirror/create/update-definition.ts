@@ -39,14 +39,16 @@ import {
 } from '../../schema/settings/protections.ts';
 import { overlay, type SettingPair } from '../../schema/settings/setting-rules.ts';
 import { NO_TROUBLE, type StoredIncident } from '../../schema/trouble-record.ts';
-import { findDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
+import { findDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile, TROUBLE } from '../../state-dir/health-file.ts';
 import { findDaemon, lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
+import { withState } from '../../state-dir/mirror-record.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
+import { commitRecord, startRecord } from '../../state-dir/record-file.ts';
 import { findRollback, rollbackRecord } from '../../state-dir/rollback-file.ts';
 import { readStoredSettings, writeSettings } from '../../state-dir/settings-file.ts';
 import { readSignatures, writeSignatures } from '../../state-dir/signatures-file.ts';
-import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
+import { readStateFile } from '../../state-dir/state-file.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { type PlannedCreation, refuseExisting, writeNewLog } from './create-mirror.ts';
 import { type CreateOptions, newLogFile } from './plan-mirror.ts';
@@ -193,15 +195,18 @@ export async function prepareUpdate(
     whileUnchanged(paths, stored, () => {
       clients.commit();
       new BackupFile(paths, name).storeLine(brokenBy('the mirror was imported again'));
-      writeDefinition(paths, { ...stored.definition, hasRun: true });
-      removeFile(filePath(paths, name, 'stateFile'));
+      // Without a state, the mirror cannot be activated until the last commit.
+      startRecord(paths, {
+        definition: { ...definition, hasRun: true },
+        stateFile: null,
+        check: null,
+      });
       for (const file of planned.makes) removeFile(file.path);
       createFiles(planned.makes, () => writeNewLog(definition, planned.makes));
       writeRecords();
       carryRecords(paths, definition, imported.newest, incidents);
       writeSettings(paths, definition, settings);
-      writeDefinition(paths, definition);
-      writeStateFile(paths, name, planned.input.stateFile as StateFile);
+      commitRecord(paths, definition, (one) => withState(one, definition, planned.input.stateFile));
     });
   const oldLog = stored.definition.log;
   const hasMovedLog = log.type === 'disk' && oldLog.type === 'disk' && oldLog.path !== log.path;

@@ -26,7 +26,7 @@ import {
   NO_IO,
   NO_READINGS,
 } from '../../schema/status/mirror-status.ts';
-import { type CheckFile, readCheckAtNewPaths, readCheckFile } from '../../state-dir/check-file.ts';
+import { type CheckFile, readCheckFile } from '../../state-dir/check-file.ts';
 import { findStuckMarks } from '../../state-dir/freeze/freeze-marks.ts';
 import { openHealthFiles } from '../../state-dir/health-file.ts';
 import { isLockedByCommand } from '../../state-dir/mirror-lock.ts';
@@ -63,18 +63,13 @@ export function inactiveStatus(
   return buildStatus(observeInactive(paths, facts, others));
 }
 
-function readCheck(paths: StatePaths, { definition, storedDefinition }: MirrorFacts): CheckFile {
-  if (storedDefinition === undefined) return readCheckFile(paths, definition);
-  return readCheckAtNewPaths(paths, storedDefinition, definition);
-}
-
 function observeInactive(
   paths: StatePaths,
   facts: MirrorFacts,
   others: OtherFacts,
 ): InactiveObservation {
   const { definition, stateFile, plan, staleLegs = [] } = facts;
-  const check = readCheck(paths, facts);
+  const check = readCheckFile(paths, facts.definition);
   const { regionCount } = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
   const active = others.silentDaemon !== null;
   const knowsSync = plan.ok && definition.log.type !== 'core' && !active;

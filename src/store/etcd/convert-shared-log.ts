@@ -18,12 +18,14 @@ import { ancestorsAfter, NO_LINEAGE, nameActivation } from '../../schema/lineage
 import { isPartial } from '../../schema/partial-leg.ts';
 import { STATE_FILE_SCHEMA, type StateFile } from '../../schema/recorded-state.ts';
 import { withShared } from '../../schema/settings/setting-rules.ts';
-import { type Conversion, commandToFinish } from '../../state-dir/conversion-file.ts';
+import {
+  type Conversion,
+  commandToFinish,
+  commitConverted,
+} from '../../state-dir/conversion-file.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
-import { filePath, type StatePaths } from '../../state-dir/paths.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
 import { readStoredSettings, writeSettings } from '../../state-dir/settings-file.ts';
-import { writeStateFile } from '../../state-dir/state-file.ts';
-import { removeFile } from '../../state-dir/write-file.ts';
 import { type Convertible, gradesIn, proveLegs, refuseUnequal } from '../convertible.ts';
 import { plainFlagFor } from '../etcd-trust.ts';
 import type { ConversionSteps } from '../mirror-store.ts';
@@ -54,7 +56,7 @@ export function withSteps<Value>(
         const { pairs } = await readShared(paths, stored);
         writeSettings(paths, from, withShared(readStoredSettings(paths, from), pairs));
         await takeBackups(backups, stored);
-        writeStateFile(paths, to.name, stateFileOf(mirror, id));
+        commitConverted(paths, to, () => stateFileOf(mirror, id));
         await retireLog(paths, stored, mirror.log, id);
       },
       isCommitted: () => isCommitted(stored, conversion),
@@ -63,7 +65,6 @@ export function withSteps<Value>(
         await relabelLegs(stored);
         await shareSettings(paths, stored, settings);
         await shareBackups(backups, stored);
-        removeFile(filePath(paths, to.name, 'stateFile'));
       },
     }),
   ).catch((cause: unknown) => {

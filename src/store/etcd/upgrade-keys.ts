@@ -6,7 +6,7 @@ import type { ByteRanges } from '../../core/byte-ranges.ts';
 import { doubtedBytes } from '../../schema/damage-record.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
-import { surroundingsOf } from '../../state-dir/surroundings.ts';
+import { surroundingsOf } from '../../state-dir/separate-files.ts';
 import { findEarlierDamage } from '../../upgrade/earlier-damage.ts';
 import { hasStoredVotes, planUpgrade, UPGRADE_KEYS } from '../../upgrade/etcd/earlier-keys.ts';
 import { nodeName } from './node-name.ts';

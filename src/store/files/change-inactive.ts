@@ -57,13 +57,15 @@ import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/de
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { readDisputed } from '../../state-dir/check-file.ts';
-import { readDefinition } from '../../state-dir/definition-file.ts';
+import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
+import { type MirrorRecord, withDefinition, withState } from '../../state-dir/mirror-record.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
+import { commitRecord } from '../../state-dir/record-file.ts';
 import { wantsChecksums } from '../../state-dir/settings-file.ts';
 import { removeSideFile } from '../../state-dir/side-file.ts';
-import { matchLegs, readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
+import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { growFiles, growLogImage } from '../grow-devices.ts';
 import type { PreparedChange } from '../mirror-store.ts';
 import type { ChangeableMirror, CopyEstimate, NextMirror, PlannedChange } from '../plan-change.ts';
@@ -71,7 +73,7 @@ import { planChange } from '../plan-change.ts';
 import { commitChange, removedLegs } from './commit-change.ts';
 import { labelInactive } from './label-inactive.ts';
 import { isAbsence } from './leave-out-legs.ts';
-import { type FollowedDisks, followDisks, storeNewPaths } from './moved-legs.ts';
+import { type FollowedDisks, followDisks } from './moved-legs.ts';
 import { findUndecidedSums } from './read-facts.ts';
 import { readLogArea } from './read-log-device.ts';
 import { shrinkSums } from './sums-file.ts';
@@ -132,7 +134,7 @@ async function readMirror(
   const atOldNames = await examineLegs(defined);
   const followed = await followDisks(paths, defined, read.value, atOldNames);
   const { definition } = followed;
-  const examined = followed.stored === null ? atOldNames : await examineLegs(definition);
+  const examined = followed.hasMoved ? await examineLegs(definition) : atOldNames;
   const seen = withClearedLeg(definition, change);
   const online = withServedUses(paths, seen, onlineLegsIn(seen, examined));
   const found = withNewFile(seen, online, newFile);
@@ -205,12 +207,12 @@ function withNewFile(
 
 async function applyChange(
   paths: StatePaths,
-  { followed, proved, copies }: InactiveMirror,
+  { followed, proved, copies, stateFile }: InactiveMirror,
   planned: PlannedChange,
   losses: readonly ContentLoss[],
 ): Promise<ChangePlan> {
-  const { before, definition, stateFile, devices, fileGrowth, logGrowth } = planned;
-  storeNewPaths(paths, followed);
+  const { before, definition, devices, fileGrowth, logGrowth } = planned;
+  if (followed.hasMoved) writeDefinition(paths, followed.definition);
   const next = await withNewDisk(planned, planned.change);
   if (definition.sizeBytes < before.sizeBytes) {
     new BackupFile(paths, before.name).storeLine(LINE_AFTER_SHRINKING);
@@ -218,20 +220,25 @@ async function applyChange(
     removeSideFile(filePath(paths, before.name, 'changes'));
   }
   if (stateFile !== null && (fileGrowth.length > 0 || logGrowth !== null)) {
-    writeStateFile(paths, definition.name, withoutStamps(stateFile, planned, proved));
+    writeStateFile(paths, followed.definition, withoutStamps(stateFile, planned, proved));
   }
   growFiles(devices, fileGrowth, copies);
   await commitChange(
     {
-      paths,
       definition: before,
       devices,
       log: devices[definition.legs.length],
-      stateFile,
+      stateFile: planned.stateFile,
       isProved: (leg) => proved.some((one) => isSameLeg(one, before.legs[leg] as LegPlace)),
-      writeStateFile: (next) => writeStateFile(paths, definition.name, next),
-      nextStateFile: (next) => withNewStamps(next, planned, proved),
-      nextDefinition: () => agreeToLose(next, losses),
+      writeStateFile: (during) => writeStateFile(paths, before, during),
+      commit(moved) {
+        const state = moved && withNewStamps(moved, planned, proved);
+        // Before the first activation, no uuid tells that a leg has only moved.
+        const follow = (record: MirrorRecord) => (moved ? record : withDefinition(record, before));
+        commitRecord(paths, before, (one) =>
+          withState(follow(one), agreeToLose(next, losses), state),
+        );
+      },
     },
     planned,
   );
@@ -401,7 +408,6 @@ async function estimateCopy(
   const { stateFile, devices, logGrowth, formerCopies } = next;
   // The activation tells the disk of a former copy from the others by what the definition says of it.
   const definition = formerCopies.length > 0 ? await withNewDisk(next, change) : next.definition;
-  const nextStateFile = stateFile === null ? null : matchLegs(definition, stateFile);
   const device = devices[definition.legs.length];
   const area = device === undefined ? null : readLogArea(definition, device);
   const log =
@@ -410,9 +416,7 @@ async function estimateCopy(
       : { ...area, bytes: growLogImage(area.bytes, logGrowth) };
   const existing = await findOnlineLegs({ ...definition, sizeBytes });
   const found = withNewFile(definition, existing, newFile);
-  const plan = attempt(() =>
-    planNextActivation({ definition, stateFile: nextStateFile, log, found }),
-  );
+  const plan = attempt(() => planNextActivation({ definition, stateFile, log, found }));
   if (plan.ok) {
     const { copyRegions, copyBytes, sourcePath, reason } = plan.value;
     return { copyRegions, copyBytes, sourcePath, reason };

@@ -2,13 +2,12 @@
  * Commits a planned change to the files of a mirror, active (reload-table.ts) or not
  * (change-inactive.ts). The order of these durable writes makes a crash safe:
  *
- *   grow log ─▶ [ state file ─▶ move labels ] ─▶ state file ─▶ definition
+ *   grow log ─▶ [ state ─▶ move labels ] ─▶ definition and state, in one commit
  *                only if disks are resized
  *
- * Writing the definition commits the change. Everything written before it is also valid for the
- * previous definition: one more dirty region, or another primary that is in sync. An added leg is
- * `joining` in the definition until the log on disk records that it is out of sync, so no crash can
- * make it count as in sync. A removed leg keeps its data; the caller erases its label afterwards.
+ * Everything before the commit is also valid for the previous definition. An added leg is `joining` until
+ * the log on disk records that it is out of sync, so no crash can make it count as in sync. A removed leg
+ * keeps its data; the caller erases its label afterwards.
  */
 
 import { MirrorError } from '../../core/errors.ts';
@@ -20,14 +19,11 @@ import { formatCause } from '../../io/syscalls/io-error.ts';
 import { within } from '../../io/timers.ts';
 import { isSameLeg, type LegDefinition, type MirrorDefinition } from '../../schema/definition.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
-import { writeDefinition } from '../../state-dir/definition-file.ts';
-import type { StatePaths } from '../../state-dir/paths.ts';
 import { growLog } from '../grow-devices.ts';
 import type { PlannedChange } from '../plan-change.ts';
 
 /** The mirror before the change. Nothing writes to its legs or its log meanwhile. */
 interface StoppedMirror {
-  readonly paths: StatePaths;
   readonly definition: MirrorDefinition;
   /** Begins with one for each leg; only a resize uses them. */
   readonly devices: readonly OpenDevice[];
@@ -39,9 +35,8 @@ interface StoppedMirror {
   /** How long clients may wait for the move of a label. Absent: the mirror has no clients. */
   readonly labelLimitMs?: number;
   writeStateFile(stateFile: StateFile): void;
-  /** What is written last. Both are called when log and labels have been changed. */
-  nextStateFile(stateFile: StateFile): StateFile;
-  nextDefinition(): MirrorDefinition;
+  /** Called when log and labels have been changed, with the new stamps. */
+  commit(stateFile: StateFile | null): void;
 }
 
 /** Durable when it resolves. Throws LEG_WRITE_FAILED, LOG_WRITE_FAILED or STATE_WRITE_FAILED. */
@@ -50,9 +45,7 @@ export async function commitChange(
   { definition, logGrowth }: PlannedChange,
 ): Promise<void> {
   if (mirror.log !== undefined && logGrowth !== null) growLog(mirror.log, logGrowth);
-  const stateFile = await moveLabels(mirror, definition.sizeBytes);
-  if (stateFile !== null) mirror.writeStateFile(mirror.nextStateFile(stateFile));
-  writeDefinition(mirror.paths, mirror.nextDefinition());
+  mirror.commit(await moveLabels(mirror, definition.sizeBytes));
 }
 
 export function removedLegs(before: MirrorDefinition, next: MirrorDefinition): LegDefinition[] {

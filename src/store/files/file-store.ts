@@ -135,14 +135,15 @@ export class FileStore implements MirrorStore {
     const [paths, { name }] = [this.#paths, this.#definition];
     const lock = lockMirror(paths, name, 'change');
     try {
-      const read = readStateFile(paths, readDefinition(paths, name));
+      const definition = readDefinition(paths, name);
+      const read = readStateFile(paths, definition);
       if (!read.ok) throw read.error;
       if (read.value === null) return;
       const legs = read.value.legs.map((record) => ({
         ...record,
         damage: storedDamage(record.damage && withoutNote(record.damage, grade)),
       }));
-      writeStateFile(paths, name, { ...read.value, legs });
+      writeStateFile(paths, definition, { ...read.value, legs });
     } finally {
       lock.release();
     }

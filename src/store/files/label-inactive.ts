@@ -50,7 +50,7 @@ export async function labelInactive(
       // A label on a disk counts as a write. After a crash here, the activation compares the legs.
       const stamp = record.stamp && (await held.recognize()).stamp;
       stateFile = { ...stateFile, legs: stateFile.legs.with(leg, { ...record, stamp }) };
-      if (stamp !== record.stamp) writeStateFile(paths, definition.name, stateFile);
+      if (stamp !== record.stamp) writeStateFile(paths, definition, stateFile);
     }
     return left.filter((leg) => leg.generation >= stateFile.generation).map(({ path }) => path);
   } finally {

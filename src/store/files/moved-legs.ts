@@ -38,24 +38,18 @@ import {
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
-import {
-  readCheckAtNewPaths,
-  readCheckFile,
-  writeCheckReport,
-} from '../../state-dir/check-file.ts';
-import { writeDefinition } from '../../state-dir/definition-file.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
+import { withLegs } from '../../state-dir/mirror-record.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readSignatures } from '../../state-dir/signatures-file.ts';
-import { findStateFile, matchLegs, writeStateFile } from '../../state-dir/state-file.ts';
+import { findStateFile } from '../../state-dir/state-file.ts';
 import { followOfflineLegs } from '../../upgrade/definition.ts';
 import type { RecognizedLeg } from '../mirror-store.ts';
 
 export interface FollowedDisks {
   readonly definition: MirrorDefinition;
   readonly stateFile: StateFile | null;
-  /** Both with the paths that are stored. Null: no disk has moved. */
-  readonly stored: Pick<FollowedDisks, 'definition' | 'stateFile'> | null;
+  readonly hasMoved: boolean;
   /** For the administrator. */
   readonly notes: readonly string[];
 }
@@ -81,29 +75,8 @@ export async function followDisks(
       ? []
       : [`${stored.name}: ${role} ${old.path} is now ${place.path}`];
   });
-  if (notes.length === 0) return { definition: stored, stateFile, stored: null, notes };
-  return {
-    definition,
-    stateFile: stateFile && matchLegs(definition, stateFile),
-    stored: { definition: stored, stateFile },
-    notes,
-  };
-}
-
-/** The caller has locked the mirror. The definition commits the new paths. */
-export function storeNewPaths(paths: StatePaths, followed: FollowedDisks): void {
-  const { definition, stateFile, stored } = followed;
-  if (stored === null) return;
-  const { name } = definition;
-  const { report } = readCheckAtNewPaths(paths, stored.definition, definition);
-  // The definition may name the record of a new leg, which is only in memory so far.
-  if (stored.stateFile !== null) writeStateFile(paths, name, stored.stateFile);
-  // A crash may leave the old paths in the report. A repair would then copy from another disk.
-  const before = readCheckFile(paths, stored.definition).report;
-  if (before !== null) writeCheckReport(paths, name, { ...before, repairFrom: null });
-  writeDefinition(paths, definition);
-  if (report !== null) writeCheckReport(paths, name, report);
-  if (stateFile !== null) writeStateFile(paths, name, stateFile);
+  const followed = stateFile && withLegs(stateFile, definition.legs);
+  return { definition, stateFile: followed, hasMoved: notes.length > 0, notes };
 }
 
 /** Throws if the names have changed again between `followDisks` and the opening of the legs. */
@@ -165,16 +138,15 @@ async function followRecords(
   stateFile: StateFile,
   examined: ExaminedLegs | undefined,
 ): Promise<MirrorDefinition> {
-  const named = withRecordUuids(stored, stateFile);
-  if (!stateFile.legs.some(isOfDisk) && !hasRoles(stored)) return named;
+  if (!stateFile.legs.some(isOfDisk) && !hasRoles(stored)) return stored;
   const atPaths = await findAtStoredPaths(stored, examined);
   const places = findPlaces(stateFile, atPaths);
-  const legs = named.legs.map((leg, index) => {
+  const legs = stored.legs.map((leg, index) => {
     const { path, offsetBytes } = stored.legs[places[index] as number] as LegPlace;
     return { ...leg, path, offsetBytes };
   });
-  let definition: MirrorDefinition = { ...named, legs };
-  const followed = matchLegs(definition, stateFile);
+  let definition: MirrorDefinition = { ...stored, legs };
+  const followed = withLegs(stateFile, legs);
   const found = places.map((place) => atPaths[place] ?? null);
   const online = found.map((one, leg) => (legs[leg]?.offline ? null : one));
   const { verdicts } = recognizeLegs(definition, followed, online, found);
@@ -194,17 +166,6 @@ async function followRecords(
     if (path !== undefined) definition = withExchange(definition, record, { ...record, path });
   }
   return definition;
-}
-
-/** The definition that finds the records of its legs under whatever paths the state file has them. */
-export function withRecordUuids(
-  definition: MirrorDefinition,
-  { legs }: StateFile,
-): MirrorDefinition {
-  const named = definition.legs.map((leg, index) => {
-    return { ...leg, recordUuid: (legs[index] as LegRecord).uuid };
-  });
-  return { ...definition, legs: named };
 }
 
 /** Follows the spares, and the legs that no activation has opened, by the identities of their disks. */

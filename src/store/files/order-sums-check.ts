@@ -46,7 +46,7 @@ export function orderSumsCheck(
   const differing = new Uint8Array(regionCount);
   const recorder = new CheckRecorder(definition, report, differing, () => new Date());
   const begun = recorder.begin({ ...check, anew: true });
-  writeCheckReport(paths, definition.name, { ...(recorder.report ?? begun), state: check.state });
+  writeCheckReport(paths, definition, { ...(recorder.report ?? begun), state: check.state });
 }
 
 function chooseCheck(

@@ -51,7 +51,7 @@ export function planComparison(
   return {
     notes: doubts.map(({ note }) => note),
     store: () =>
-      writeCheckReport(paths, name, orderComparison(definition, stored.report, compared)),
+      writeCheckReport(paths, definition, orderComparison(definition, stored.report, compared)),
   };
 }
 

@@ -59,7 +59,7 @@ import { nameActivation } from '../../schema/lineage.ts';
 import { describePartial } from '../../schema/partial-leg.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
-import { readDefinition } from '../../state-dir/definition-file.ts';
+import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
 import { isOfLaterVersion } from '../../state-dir/json-file.ts';
 import { withWayToRestore } from '../../state-dir/last-log.ts';
@@ -83,7 +83,7 @@ import {
   refuseWithoutSource,
 } from './leave-out-legs.ts';
 import { openNewLog, type PlacedLog, placeLog } from './move-log.ts';
-import { type FollowedDisks, followDisks, refuseNewExchange, storeNewPaths } from './moved-legs.ts';
+import { type FollowedDisks, followDisks, refuseNewExchange } from './moved-legs.ts';
 import { orderSumsCheck } from './order-sums-check.ts';
 import { planComparison } from './plan-comparison.ts';
 import { readLogArea } from './read-log-device.ts';
@@ -369,7 +369,7 @@ async function readStored(
   const recorded = read.ok ? read.value : null;
   const { disks, offline } = await findDisks(paths, defined, recorded);
   const { definition: followed, stateFile, notes } = disks;
-  if (!request.dryRun && !(request.readOnly ?? defined.readOnly)) storeNewPaths(paths, disks);
+  if (read.ok) storeNewNames(request, disks);
   const named = source && findSource(source, followed, defined);
   const intended: MirrorDefinition = {
     // The session stores this after the state file has made the leg the primary. If the activation
@@ -388,6 +388,13 @@ async function readStored(
   };
 }
 
+function storeNewNames(
+  { paths, dryRun, readOnly }: ActivationRequest,
+  { definition, hasMoved }: FollowedDisks,
+): void {
+  if (hasMoved && !dryRun && !(readOnly ?? definition.readOnly)) writeDefinition(paths, definition);
+}
+
 /** Legs that are offline are not opened, so their labels are read here. */
 async function findDisks(
   paths: StatePaths,
@@ -400,7 +407,7 @@ async function findDisks(
   }
   const atOldNames = await examineLegs(defined);
   const disks = await followDisks(paths, defined, recorded, atOldNames);
-  const examined = disks.stored === null ? atOldNames : await examineLegs(disks.definition);
+  const examined = disks.hasMoved ? await examineLegs(disks.definition) : atOldNames;
   return { disks, offline: offlineLegsIn(disks.definition, examined) };
 }
 
@@ -427,7 +434,7 @@ async function completeInput(
   if (stored.stateFile !== null) refuseNewExchange(definition, stored.stateFile, found);
   const stateFile = stored.stateFile && recordLostData(stored.stateFile, found);
   if (mayWrite && stateFile !== null && stateFile !== stored.stateFile) {
-    writeStateFile(paths, name, stateFile);
+    writeStateFile(paths, definition, stateFile);
   }
   const logDevice = available.devices[definition.legs.length];
   const log = logDevice === undefined ? stored.newLog : readLogArea(definition, logDevice);

@@ -105,7 +105,7 @@ async function readAsDefined(
   const followed = await followDisks(paths, defined, recorded, atOldNames);
   const { definition } = followed;
   const read = stored.ok ? accept(followed.stateFile) : stored;
-  const examined = followed.stored === null ? atOldNames : await examine(definition);
+  const examined = followed.hasMoved ? await examine(definition) : atOldNames;
   const found = withServedUses(paths, definition, onlineLegsIn(definition, examined));
   const offline = offlineLegsIn(definition, examined);
   const known = { definition, stateFile: followed.stateFile, found, offline };
@@ -121,7 +121,6 @@ async function readAsDefined(
   const recognized = recognizeLegs(definition, followed.stateFile, found, offline);
   return {
     definition,
-    storedDefinition: followed.stored?.definition,
     divergences: findDivergences(recognized, found),
     contestedLegs: plan.ok ? findContestedLegs(definition, plan.value.verdicts, losses) : [],
     ambiguousLegs: recognized.ambiguous,

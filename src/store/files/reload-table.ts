@@ -28,9 +28,8 @@ import { eraseLabels } from '../../legs/examine-legs.ts';
 import { identifyLog } from '../../legs/identity/lost-log.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { isSameLeg, type MirrorDefinition } from '../../schema/definition.ts';
-import { isUnfilled, type LegRecord } from '../../schema/recorded-state.ts';
+import { isUnfilled, type LegRecord, type StateFile } from '../../schema/recorded-state.ts';
 import { withFlag } from '../../schema/stamp-notes.ts';
-import { matchLegs } from '../../state-dir/state-file.ts';
 import { nextStateFile, type PlannedChange } from '../plan-change.ts';
 import { commitChange, removedLegs } from './commit-change.ts';
 import type { StateAndLabels } from './state-and-labels.ts';
@@ -83,8 +82,7 @@ export class TableReloader {
       next = createNextTable(moved, definition, planned.devices);
       await whileDrained?.();
       await this.#stampOfflineLegs(moved, next, suspended);
-      if (change.change === 'resize') await this.#commitResize(moved, next, planned);
-      else await this.#commit(moved, next, planned);
+      await this.#files.inTurn(() => this.#commit(moved, next, planned));
     } catch (error) {
       await this.#resumeUnchanged(before, suspended);
       throw error;
@@ -157,38 +155,28 @@ export class TableReloader {
     }
   }
 
-  /** A resize waits for disks. No label may be written meanwhile, or afterwards for the previous size. */
-  #commitResize(before: ActiveTable, next: ActiveTable, planned: PlannedChange): Promise<void> {
-    return this.#files.inTurn(async () => {
-      await this.#files.marks.ended();
-      await this.#commit(before, next, planned);
-      this.#files.table = next;
-    });
-  }
-
-  /** The engine is stopped, and its state is durable. */
+  /** The engine is stopped, and its state is durable. No label may be written meanwhile. */
   async #commit(before: ActiveTable, next: ActiveTable, planned: PlannedChange): Promise<void> {
     const files = this.#files;
+    if (planned.change.change === 'resize') await files.marks.ended();
     const log = before.devices[before.definition.legs.length];
     files.isLogWritten &&= next.devices[next.definition.legs.length] === log;
+    const commit = (moved: StateFile | null): void => {
+      const known = moved ?? files.stateFile;
+      const state = nextStateFile(known, before.definition, next.definition, planned.formerCopies);
+      files.commit(this.#withAgreement(next), state);
+      files.table = next;
+      this.#retireDevices(before, next, known.legs);
+    };
     await commitChange(
       {
         ...before,
-        paths: files.paths,
         log,
         labelLimitMs: LABEL_MS_MAX,
         stateFile: files.stateFile,
         isProved: (leg) => !before.missing.has(leg),
         writeStateFile: (stateFile) => files.writeStateFile(stateFile),
-        nextStateFile: (stateFile) =>
-          nextStateFile(
-            stateFile,
-            planned.change,
-            before.definition,
-            next.definition,
-            planned.formerCopies,
-          ),
-        nextDefinition: () => this.#withAgreement(next),
+        commit,
       },
       planned,
     );
@@ -198,9 +186,7 @@ export class TableReloader {
   async #resume(before: ActiveTable, next: ActiveTable, comparesCopies = false): Promise<boolean> {
     const host = this.#host;
     const areStored = (await host.snapshot()).sums?.failure === null;
-    this.#retireDevices(before, next);
     this.#files.table = next;
-    this.#files.stateFile = matchLegs(next.definition, this.#files.stateFile);
     const sums = this.#files.sums.next(
       next.definition,
       this.#files.stateFile.activation,
@@ -259,9 +245,12 @@ export class TableReloader {
   }
 
   /** Closes the devices that `next` does not use, and erases the labels of removed legs. */
-  #retireDevices({ definition, devices }: ActiveTable, next: ActiveTable): void {
+  #retireDevices(
+    { definition, devices }: ActiveTable,
+    next: ActiveTable,
+    records: readonly LegRecord[],
+  ): void {
     const removed = removedLegs(definition, next.definition);
-    const records = this.#files.stateFile.legs;
     for (const device of new Set(devices)) {
       if (next.devices.some(({ fd }) => fd === device.fd)) continue;
       const legs = removed.filter((leg) => devices[definition.legs.indexOf(leg)] === device);

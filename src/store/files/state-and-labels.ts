@@ -33,17 +33,16 @@ import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { formatProtections, VOID_JOURNAL } from '../../schema/settings/protections.ts';
 import { flushedHead, withHead } from '../../schema/stamp-notes.ts';
-import { writeDefinition } from '../../state-dir/definition-file.ts';
-import { isOfFullDisk } from '../../state-dir/file-errors.ts';
 import { thawed } from '../../state-dir/frozen-directory.ts';
 import { TroubleFile } from '../../state-dir/health-file.ts';
+import { withLegs, withState } from '../../state-dir/mirror-record.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
-import { writeStateFile } from '../../state-dir/state-file.ts';
+import { commitRecord } from '../../state-dir/record-file.ts';
+import { withStateOf } from '../../state-dir/state-file.ts';
 import { withDepartures } from './awaited-legs.ts';
 import type { KeptFile } from './kept-file.ts';
 import type { KeptSums } from './kept-sums.ts';
 import { labelLeg, ownsEndOfDisk, withinLimit } from './label-leg.ts';
-import { withRecordUuids } from './moved-legs.ts';
 import { needsMark, PartialMarks } from './partial-marks.ts';
 import { readLogArea } from './read-log-device.ts';
 
@@ -235,57 +234,44 @@ export class StateAndLabels {
 
   /** Gives what is defined at one of the paths the other one. A read-only mirror does so only in memory. */
   exchangePaths(one: string, other: string): Promise<void> {
-    return this.carryOut(() => this.#exchangePaths(one, other));
-  }
-
-  *#exchangePaths(one: string, other: string): RecordWrites {
     const exchange = <Place extends LegPlace>(place: Place): Place => {
       if (place.path === one) return { ...place, path: other };
       return place.path === other ? { ...place, path: one } : place;
     };
-    const { table, stateFile: before } = this;
-    const { legs, spares } = table.definition;
-    const definition = {
-      ...table.definition,
-      legs: legs.map(exchange),
-      ...(spares && { spares: spares.map(exchange) }),
-    };
-    const next = { ...before, legs: before.legs.map(exchange) };
-    if (this.isReadOnly) {
-      this.table = { ...table, definition };
-      this.stateFile = next;
-      return;
-    }
-    // Two legs cannot both have a record at each path, so the definition names their records first.
-    if ([one, other].every((path) => legs.some((leg) => leg.path === path))) {
-      yield { kind: 'definition', definition: withRecordUuids(table.definition, before) };
-    }
-    // With the records at their old places too, the state file is valid for both definitions.
-    const old = before.legs.filter((record) => !next.legs.some((leg) => isSameLeg(leg, record)));
-    yield { kind: 'stateFile', stateFile: { ...next, legs: [...next.legs, ...old] } };
-    // In memory it must match the definition, also if that cannot be written.
-    this.stateFile = before;
-    yield { kind: 'definition', definition };
-    this.stateFile = next;
+    return this.inTurn(async () => {
+      const { legs, spares } = this.table.definition;
+      const definition = {
+        ...this.table.definition,
+        legs: legs.map(exchange),
+        ...(spares && { spares: spares.map(exchange) }),
+      };
+      const stateFile = withLegs(this.stateFile, definition.legs);
+      if (!this.isReadOnly) this.commit(definition, stateFile);
+      [this.table, this.stateFile] = [{ ...this.table, definition }, stateFile];
+    });
   }
 
   writeStateFile(stateFile: StateFile): void {
-    const logTrusted = stateFile.logTrusted && this.isLogWritten;
-    const write = (): void => {
-      const hasSums = (this.sums.isInUse && !this.sums.isGivenUp) || undefined;
-      writeStateFile(this.paths, this.table.definition.name, { ...stateFile, logTrusted, hasSums });
-    };
-    const written = attempt(write);
-    if (!written.ok) {
-      if (!isOfFullDisk(written.error) || !this.sums.giveUp()) throw written.error;
-      write();
-    }
-    this.stateFile = stateFile;
+    this.commit(null, stateFile);
   }
 
   writeDefinition(definition: MirrorDefinition): void {
-    writeDefinition(this.paths, definition);
+    this.commit(definition, this.stateFile);
     this.table = { ...this.table, definition };
+  }
+
+  /** Stores both or neither. `definition`: null if it stays. The caller updates `table`. */
+  commit(definition: MirrorDefinition | null, stateFile: StateFile): void {
+    const logTrusted = stateFile.logTrusted && this.isLogWritten;
+    const hasSums = (this.sums.isInUse && !this.sums.isGivenUp) || undefined;
+    const stored = { ...stateFile, logTrusted, hasSums };
+    const present = this.table.definition;
+    commitRecord(this.paths, present, (before) =>
+      definition === null
+        ? withStateOf(before, present, stored)
+        : withState(before, definition, stored),
+    );
+    this.stateFile = stateFile;
   }
 
   /** Waits for the writes of earlier calls, then calls `create`. */

@@ -123,7 +123,7 @@ export async function admitTouchedLegs(
   }));
   // If this activation ends early, the next one does not see that the legs were touched.
   removeSideFile(filePath(paths, name, 'changes'));
-  writeStateFile(paths, name, { ...accepted, legs });
+  writeStateFile(paths, definition, { ...accepted, legs });
   return { ...input, stateFile: { ...accepted, legs } };
 }
 

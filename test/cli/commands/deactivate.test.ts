@@ -87,7 +87,7 @@ describe('with damage in the state file', () => {
     const legs = HOME.legs.map((leg, index) =>
       recordOf(leg, index, index === 1 ? { damage: { ...NO_DAMAGE, ...damage } } : {}),
     );
-    writeStateFile(bench.paths, 'home', stateFileOf(HOME, { legs, lost }));
+    writeStateFile(bench.paths, HOME, stateFileOf(HOME, { legs, lost }));
     expect(await bench.run('deactivate', 'home')).toMatchObject({
       code: 0,
       out: `home is deactivated; ${text}\n`,

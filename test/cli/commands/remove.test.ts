@@ -24,7 +24,7 @@ function letItRun(bench: Bench, edit: Partial<StateFile>, ...bits: number[]): vo
   const [first, second] = definition.legs.map((leg, number) => recordOf(leg, number));
   const legs = [{ ...first, missesSince: 1 }, second] as LegRecord[];
   const state = stateFileOf(definition, { primary: legIndex(1), legs, ...edit });
-  writeStateFile(bench.paths, 'm0', state);
+  writeStateFile(bench.paths, definition, state);
   const log = Buffer.alloc(1536);
   log.writeUInt32LE(0x4d695272, 0);
   log.writeUInt32LE(2, 4);
@@ -41,6 +41,7 @@ test('remove deletes all files in the state directory, and does not change the l
     out: [
       `removed ${bench.at('state/m0.log')}`,
       `removed ${bench.at('state/m0.messages')}`,
+      `removed ${bench.at('state/m0.state.json')}`,
       `removed ${bench.at('state/m0.settings')}`,
       `removed ${bench.at('state/m0.json')}`,
       `kept ${bench.at('a.img')}`,
@@ -62,7 +63,7 @@ test('--keep-log keeps the log; a log that existed before create is always kept'
   await other.run('create', 'm0', 'a.img', 'b.img', '--size', '8M', '--log', 'their.log');
   expect((await other.json('remove', 'm0')).document).toEqual({
     mirror: 'm0',
-    removed: [other.at('state/m0.settings'), other.at('state/m0.json')],
+    removed: ['state.json', 'settings', 'json'].map((end) => other.at(`state/m0.${end}`)),
     kept: [other.at('a.img'), other.at('b.img'), other.at('their.log')],
     ...{ loss: null, service: null, dryRun: false },
   });

@@ -13,7 +13,7 @@ const LEARNT = stateFileOf(HOME, {
 test('show prints status, definition, state file and paths', async () => {
   const bench = new Bench();
   bench.define(HOME);
-  writeStateFile(bench.paths, 'home', LEARNT);
+  writeStateFile(bench.paths, HOME, LEARNT);
   await bench.engine('home', async () => ({ status: { ...RUNNING, name: 'home' } }));
   const { code, document } = await bench.json('show', 'home');
   expect(code).toBe(0);
@@ -30,7 +30,7 @@ test('show prints status, definition, state file and paths', async () => {
       stateFile: bench.at('state/home.state.json'),
       history: bench.at('state/home.history'),
       events: bench.at('state/home.events'),
-      check: bench.at('state/home.check'),
+      check: bench.at('state/home.state.json'),
       control: bench.at('state/run/home.control'),
       nbd: bench.at('state/run/home.nbd'),
     },

@@ -305,7 +305,7 @@ describe('for an inactive mirror', () => {
     const definition = readDefinition(bench.paths, 'm0');
     const [first, second] = definition.legs.map((leg, number) => recordOf(leg, number));
     const legs = [first, { ...second, missesSince: 4 }] as LegRecord[];
-    writeStateFile(bench.paths, 'm0', stateFileOf(definition, { session: 5, legs }));
+    writeStateFile(bench.paths, definition, stateFileOf(definition, { session: 5, legs }));
     const answer = async () => (await bench.json('why', 'm0', '1')).document;
     expect((await answer()).because.at(-1)).toBe(
       `${bench.at('b.img')} missed writes, here or in other regions, since session 4`,

@@ -1,5 +1,5 @@
 /** Changes of inactive mirrors: the printed plan, the errors, and the files afterwards. */
-import {
+import fs, {
   existsSync,
   linkSync,
   mkdirSync,
@@ -18,6 +18,7 @@ import type { StateFile } from '../../../src/schema/recorded-state.ts';
 import { readDefinition, writeDefinition } from '../../../src/state-dir/definition-file.ts';
 import { readStateFile, writeStateFile } from '../../../src/state-dir/state-file.ts';
 import { stateFileOf } from '../../state-dir/example-definition.ts';
+import { blockRecord } from '../../stored-record.ts';
 import { Bench } from '../run-command.ts';
 
 const MIB = 1024 * 1024;
@@ -34,7 +35,7 @@ async function deactivatedMirror(names: string, edit: Partial<StateFile> = {}): 
   const legs = [...names].map((name) => `${name}.img`);
   await bench.run('create', 'm', ...legs, '--region-size', '512k');
   const definition = readDefinition(bench.paths, 'm');
-  writeStateFile(bench.paths, 'm', stateFileOf(definition, edit));
+  writeStateFile(bench.paths, definition, stateFileOf(definition, edit));
   writeLog(bench, [0xff, 0xff]);
   return bench;
 }
@@ -209,7 +210,7 @@ describe('leg remove', () => {
     const legs = stateFile.value.legs.map((leg, index) =>
       index === 0 ? leg : { ...leg, missesSince: 1 },
     );
-    writeStateFile(bench.paths, 'm', { ...stateFile.value, legs });
+    writeStateFile(bench.paths, definition(bench), { ...stateFile.value, legs });
     for (const args of [
       ['leg', 'remove', 'm', '0'],
       ['leg', 'set', 'm', '1', '--primary'],
@@ -356,16 +357,14 @@ describe('if writing the state file or the definition fails', () => {
     const bench = await deactivatedMirror('abc');
     bench.file('n.img', SIZE);
     const before = definition(bench);
-    for (const file of ['state/m.json.new', 'state/m.state.json.new']) {
-      mkdirSync(bench.at(file));
-      expect(await bench.run(...args)).toMatchObject({
-        code: 74,
-        aside: expect.stringContaining('[STATE_WRITE_FAILED]'),
-      });
-      expect(definition(bench)).toEqual(before);
-      expect(await nextActivation(bench)).toContain('all 16 regions are in sync');
-      rmSync(bench.at(file), { recursive: true });
-    }
+    const unblock = blockRecord(fs, bench.paths.stateDir);
+    expect(await bench.run(...args)).toMatchObject({
+      code: 74,
+      aside: expect.stringContaining('[STATE_WRITE_FAILED]'),
+    });
+    expect(definition(bench)).toEqual(before);
+    expect(await nextActivation(bench)).toContain('all 16 regions are in sync');
+    unblock();
     expect((await bench.run(...args)).code).toBe(0);
   });
 });

@@ -9,6 +9,7 @@ import { valueKindOf } from '../../../src/cli/args/declared-arguments.ts';
 import { COMMANDS } from '../../../src/cli/command-table.ts';
 import { IS_SAMPLE, timeLimitOf } from '../../sample.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { splitRecord } from '../../stored-record.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
 import type { ScratchMirror } from '../support/scratch-mirror.ts';
 
@@ -138,6 +139,7 @@ test.each([
   ['m.history', ['log history']],
 ])('each string in %s', async (name, commands) => {
   const mirror = await usedMirror();
+  splitRecord(fs, mirror.stateDir);
   const file = path.join(mirror.stateDir, name);
   const bugs: string[] = [];
   let turn = 0;

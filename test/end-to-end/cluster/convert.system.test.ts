@@ -1,6 +1,6 @@
 /** `convert` with a real etcd and real servers of legs, and the other ways to change a log. */
 
-import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import fs, { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { afterEach, expect, vi } from 'vitest';
@@ -9,6 +9,7 @@ import { missing, testUnless } from '../../io/scratch-devices.ts';
 import { permitPlainEtcd } from '../../plain-etcd.ts';
 import { IS_SAMPLE, timeLimitOf } from '../../sample.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { storedState } from '../../stored-record.ts';
 import { InProcessLeg } from '../support/in-process-leg.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
 import { KIB, MIRRORCTL } from '../support/scratch-mirror.ts';
@@ -106,9 +107,8 @@ test('a mirror moves into etcd and back with its identity, primary and settings'
     source: 1,
   });
   expect(await m.type(into)).toContain('has this log already');
-  expect(['log', 'sums', 'state.json'].filter((end) => existsSync(m.at(`state/m.${end}`)))).toEqual(
-    [],
-  );
+  expect(storedState(fs, m.at('state'))).toBeNull();
+  expect(['log', 'sums'].filter((end) => existsSync(m.at(`state/m.${end}`)))).toEqual([]);
   expect(await m.status()).toMatchObject({ health: 'ok', check: { state: 'finished' } });
   expect((await m.other('copy').status()).health).not.toBe('ok');
 

@@ -1,11 +1,12 @@
 /** `activate --detach`: the command, the daemon it starts, and the file with the daemon's messages. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { fillFileSystem, noMounts, smallFileSystem } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { storedState } from '../../stored-record.ts';
 import { PtyScreen } from '../../tui/terminal/pty-screen.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../support/scratch-mirror.ts';
@@ -99,7 +100,7 @@ test('an error of the daemon is reported by the command', async () => {
   expect(exitCode).toBe(74);
   expect(JSON.parse(stdout).error.code).toBe('LISTEN_FAILED');
   // The activation has not begun, so `create --nosync` is still valid.
-  expect(existsSync(path.join(mirror.stateDir, 'm.state.json'))).toBe(false);
+  expect(storedState(fs, mirror.stateDir)).toBeNull();
 });
 
 test('an unknown mirror is refused and leaves no files', async () => {

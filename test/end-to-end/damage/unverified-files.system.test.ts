@@ -1,12 +1,13 @@
 /** The commands and the daemon name the file that has an unverified block. */
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import fs, { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { expect } from 'vitest';
 import { NO_DAMAGE } from '../../../src/schema/damage-record.ts';
 import { missing, testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { recordFile, splitRecord } from '../../stored-record.ts';
 import { ScratchMirror } from '../support/scratch-mirror.ts';
 
 testUnless(missing('mkfs.ext4', 'debugfs'))(
@@ -22,7 +23,8 @@ testUnless(missing('mkfs.ext4', 'debugfs'))(
     await mirror.activate();
     await mirror.inSync();
     await mirror.do('deactivate', 'm');
-    const file = path.join(mirror.stateDir, 'm.state.json');
+    splitRecord(fs, mirror.stateDir);
+    const file = recordFile(mirror.stateDir);
     const state = JSON.parse(readFileSync(file, 'utf8'));
     const unverified = [{ offset: readFileSync(leg).indexOf(data), length: data.length }];
     for (const record of state.legs) record.damage = { ...NO_DAMAGE, unverified };

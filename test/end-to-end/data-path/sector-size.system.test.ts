@@ -1,6 +1,6 @@
 /** Mirrors on disks with sectors of 4096 bytes, for which loop devices stand. */
 import { randomBytes } from 'node:crypto';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -9,6 +9,7 @@ import { INFO } from '../../../src/nbd/protocol/constants.ts';
 import { noEtcd, sharedEtcd } from '../../cluster/etcd-cluster.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { splitRecord } from '../../stored-record.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { InProcessLeg } from '../support/in-process-leg.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
@@ -103,6 +104,7 @@ withDisks('a mirror that was defined without a sector size keeps 512 bytes', asy
   const mirror = await create([disk(4096), disk(4096)]);
   const { sectorBytes, ...earlier } = definitionOf(mirror);
   expect(sectorBytes).toBe(4096);
+  splitRecord(fs, mirror.stateDir);
   writeFileSync(definitionFile(mirror), JSON.stringify(earlier));
   await mirror.activate();
   expect(await announced(mirror)).toBe(1);

@@ -4,13 +4,14 @@
  * The cases follow the kernel's behaviour with handle_errors, but no write is blocked.
  */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import fs, { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa } from 'execa';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
 import { missing, testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { storedState } from '../../stored-record.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { InProcessMirror, needDaemonProcess } from '../support/in-process-mirror.ts';
 import {
@@ -33,10 +34,7 @@ const activate = (...faults: string[]) => mirror.serve(faults);
 const activateWithTimeLimit = (...faults: string[]) => mirror.serve(faults, '--io-timeout', '2');
 const dm = () => mirror.dm();
 
-function stateFile() {
-  const file = path.join(mirror.stateDir, 'm.state.json');
-  return JSON.parse(readFileSync(file, 'utf8'));
-}
+const stateFile = () => storedState(fs, mirror.stateDir);
 
 const block = (value: number) => Buffer.alloc(BLOCK, value);
 const onLeg = (leg: number, at = AT) => byteAt(mirror.legs[leg] ?? '', at);

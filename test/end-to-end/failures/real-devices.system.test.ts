@@ -5,7 +5,7 @@
  */
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import {
+import fs, {
   copyFileSync,
   readFileSync,
   rmSync,
@@ -28,6 +28,7 @@ import {
   testUnless,
 } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { storedState } from '../../stored-record.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import {
   byteAt,
@@ -153,9 +154,7 @@ describe('a file system that is full', () => {
       expect((await mirror.status()).attention.status).not.toContain('ENOSPC');
       expect(await mirror.do('events', 'm')).toContain('state file: writable again');
       await client.write(3 * REGION, block(2));
-      const stateFile = JSON.parse(
-        readFileSync(path.join(mirror.stateDir, 'm.state.json'), 'utf8'),
-      );
+      const stateFile = storedState(fs, mirror.stateDir);
       expect(stateFile).toMatchObject({
         primary: 0,
         legs: [{ missesSince: null }, { missesSince: 1 }],
@@ -317,9 +316,8 @@ describe('a leg file that is truncated while in use', () => {
     const { attention } = await mirror.status();
     expect(attention.status).toContain('is offline: it was shortened while in use');
     client.close();
-    const stateFile = path.join(mirror.stateDir, 'm.state.json');
     await vi.waitFor(() => {
-      expect(JSON.parse(readFileSync(stateFile, 'utf8')).legs[0].missesSince).toBe(0);
+      expect(storedState(fs, mirror.stateDir).legs[0].missesSince).toBe(0);
     }, WAIT_LIMIT);
     await mirror.kill();
     const { exitCode, stderr } = await mirror.run('activate', 'm', '--detach');

@@ -1,10 +1,10 @@
 /** Runs the sources in place of the built program, with a short time between generations. */
 import fs from 'node:fs';
-import path from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { ActiveFileStore } from '../../../src/store/files/active-file-store.ts';
 import { StateAndLabels } from '../../../src/store/files/state-and-labels.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { storedState } from '../../stored-record.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
 
@@ -32,8 +32,7 @@ test('writes begin a generation, and a repair waits for its labels', async () =>
   const client = await mirror.connect();
   await client.write(0, new Uint8Array(4096));
   client.close();
-  const generation = () =>
-    JSON.parse(fs.readFileSync(path.join(mirror.stateDir, 'm.state.json'))).generation;
+  const generation = () => storedState(fs, mirror.stateDir).generation;
   await begun.promise;
   const before = generation();
   const repaired = mirror.do('check', 'm', '--repair', '--from=a', '--yes');

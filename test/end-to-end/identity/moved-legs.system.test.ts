@@ -1,6 +1,6 @@
 /** Legs that get another path, device name or address, and one leg under two addresses. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
+import fs, { copyFileSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, test } from 'vitest';
 import {
@@ -13,6 +13,7 @@ import {
   testUnless,
 } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { storedState } from '../../stored-record.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { InProcessLeg } from '../support/in-process-leg.ts';
 import { InProcessMirror, needDaemonProcess } from '../support/in-process-mirror.ts';
@@ -127,7 +128,7 @@ describe('a leg under another name', () => {
     expect((await mirror.run('leg', 'clear', 'm', old)).stderr).toContain('which is still there');
   });
 
-  test('all legs move, and a crash between state file and definition loses nothing', async () => {
+  test('all legs move, and a crash before NAME.json is rewritten loses nothing', async () => {
     const { mirror, a, c } = await withRenamedLeg();
     await mirror.do('deactivate', 'm');
     renameSync(a, `${a}.new`);
@@ -136,7 +137,6 @@ describe('a leg under another name', () => {
     copyFileSync(definition, `${a}.json`);
     await mirror.do('leg', 'clear', 'm', `${a}.new`);
     copyFileSync(`${a}.json`, definition);
-    await mirror.do('leg', 'clear', 'm', `${a}.new`);
     const { stdout, stderr } = await mirror.run('activate', 'm', '--dry-run');
     expect(stdout + stderr).toContain(`1 of 8 regions (512 KiB) will be copied from ${a}.new`);
   });
@@ -150,7 +150,7 @@ describe('a leg under another name', () => {
     await mirror.inSync();
     // A leg that fails counts as out of sync in all regions that are still marked.
     await expect.poll(() => mirror.logBits(1), WAIT_LIMIT).toBe('ff');
-    const { legs } = JSON.parse(readFileSync(path.join(mirror.stateDir, 'm.state.json'), 'utf8'));
+    const { legs } = storedState(fs, mirror.stateDir);
     expect(legs[2].identity).toMatch(/^file /);
     await server.kill('SIGTERM');
     await write(mirror);

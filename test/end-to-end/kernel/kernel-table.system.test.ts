@@ -1,11 +1,12 @@
 /** `table --dmsetup` prints a line with which the kernel overwrites only what mirrorctl would. */
 
-import { truncateSync } from 'node:fs';
+import fs, { truncateSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { nameDevice } from '../../../src/cli/output/device-names.ts';
 import { attachLoop, noLoopDevices, testUnless } from '../../io/scratch-devices.ts';
 import { overwrite } from '../../overwrite-file.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { splitRecord } from '../../stored-record.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
 
 testUnless(noLoopDevices)(
@@ -53,6 +54,7 @@ test('no line is printed while the report of the last check cannot be read', asy
   await mirror.activate();
   await mirror.do('check', 'm');
   await mirror.do('deactivate', 'm');
+  splitRecord(fs, mirror.stateDir);
   truncateSync(`${mirror.stateDir}/m.check`, 20);
   await expectAdviceToWork(mirror, ['check m']);
 });

@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { BackedUpMirror, flipByte } from '../../backup/backed-up-mirror.ts';
+import { recordFile, splitRecord } from '../../stored-record.ts';
 
 const AT = 40_960;
 const BLOCK = [{ offset: AT, length: 4096 }];
@@ -59,7 +60,8 @@ describe('a question names the bytes', () => {
     await scene.do('check m');
     flipByte(scene.at('a.img'), AT);
     await scene.do('deactivate m');
-    const file = scene.at('state/m.state.json');
+    splitRecord(fs, scene.at('state'));
+    const file = recordFile(scene.at('state'));
     const state = JSON.parse(fs.readFileSync(file, 'utf8'));
     edit(state);
     fs.writeFileSync(file, JSON.stringify(state));

@@ -12,6 +12,7 @@ import { InProcessMirror, needDaemonProcess } from '../../end-to-end/support/in-
 import { MIB, makeFile } from '../../end-to-end/support/scratch-mirror.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { stopProcess } from '../../stop-process.ts';
+import { splitRecord } from '../../stored-record.ts';
 import { DashboardOnTerminal } from '../../tui/dashboard-on-terminal.tsx';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 
@@ -149,6 +150,7 @@ test('formats without a forecast examine no leg, so they do not wait for one tha
   const connected = vi.fn((connection) => connection.destroy());
   const server = createServer(connected).listen(socket);
   onTestFinished(() => void server.close());
+  splitRecord(fs, m.stateDir);
   const file = path.join(m.stateDir, 'm.json');
   const definition = fs.readFileSync(file, 'utf8');
   fs.writeFileSync(file, definition.replace(m.legs[1], `nbd+unix:///?socket=${socket}`));

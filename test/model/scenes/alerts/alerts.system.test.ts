@@ -64,7 +64,7 @@ test('an active mirror is not healthy while one of its files cannot be read', as
   const { mirror, inbox, fileOf } = await createMirror();
   await mirror.activate();
   await mirror.do('check', 'm');
-  for (const file of ['state.json', 'settings', 'check', 'events', 'log'].map(fileOf)) {
+  for (const file of ['state.json', 'settings', 'events', 'log'].map(fileOf)) {
     fs.renameSync(file, `${file}.away`);
     fs.mkdirSync(file);
     const { health, attention } = await mirror.status();

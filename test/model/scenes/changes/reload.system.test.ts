@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { blockRecord } from '../../../stored-record.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
 import { bootNewMachine, fs, KIB, poll, scratchDirectory } from '../support/stage.ts';
 import { WriteLoad } from '../support/write-load.ts';
@@ -314,25 +315,21 @@ test('changes of a mirror that is not active take effect at the next activation'
   expect([await legs(), (await mirror.status()).health]).toEqual(['a* c', 'ok']);
 });
 
-test.each(['m.state.json', 'm.json'])(
-  'a change is refused when %s cannot be written, and the mirror is served as before',
-  async (file) => {
-    await newMirror('ab');
-    fresh('n');
-    await mirror.activate();
-    const load = await WriteLoad.begin(await mirror.connect());
-    const inTheWay = path.join(mirror.stateDir, `${file}.new`);
-    fs.mkdirSync(inTheWay);
-    expect(await mirror.run('leg', 'add', 'm', 'n.img', '--yes')).toMatchObject(
-      refused('STATE_WRITE_FAILED', 74),
-    );
-    expect([await legs(), defined()]).toEqual(['a* b', 'a b']);
-    await load.round();
-    fs.rmdirSync(inTheWay);
-    await mirror.do('leg', 'add', 'm', 'n.img', '--yes');
-    await load.end();
-    await mirror.inSync();
-    await mirror.do('deactivate', 'm');
-    expect(Buffer.from(fs.readFileSync(at('n'))).equals(load.expected)).toBe(true);
-  },
-);
+test('a change is refused when the record cannot be written, and the mirror is served as before', async () => {
+  await newMirror('ab');
+  fresh('n');
+  await mirror.activate();
+  const load = await WriteLoad.begin(await mirror.connect());
+  const unblock = blockRecord(fs, mirror.stateDir);
+  expect(await mirror.run('leg', 'add', 'm', 'n.img', '--yes')).toMatchObject(
+    refused('STATE_WRITE_FAILED', 74),
+  );
+  expect([await legs(), defined()]).toEqual(['a* b', 'a b']);
+  await load.round();
+  unblock();
+  await mirror.do('leg', 'add', 'm', 'n.img', '--yes');
+  await load.end();
+  await mirror.inSync();
+  await mirror.do('deactivate', 'm');
+  expect(Buffer.from(fs.readFileSync(at('n'))).equals(load.expected)).toBe(true);
+});

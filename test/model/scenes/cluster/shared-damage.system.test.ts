@@ -6,6 +6,7 @@ import { all, key } from '../../../../src/cluster/rules/transaction.ts';
 import type { NbdClient } from '../../../../src/nbd/client/nbd-client.ts';
 import { type LegDamage, NO_DAMAGE } from '../../../../src/schema/damage-record.ts';
 import { wordForLeg } from '../../../../src/schema/leg-names.ts';
+import { splitRecord } from '../../../stored-record.ts';
 import { ModelLeg } from '../support/model-leg.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
 import { commit } from '../support/shared-log.ts';
@@ -122,6 +123,7 @@ test('a vote that only the report of an earlier version has is stored for all ma
   overwrite(legs[0].file, AT, blockOf(WRONG));
   await first.run('check', 'm');
   await first.do('deactivate', 'm');
+  splitRecord(fs, first.stateDir);
   const file = `${first.stateDir}/m.check`;
   const vote = { offset: AT, length: BLOCK, basis: 'vote', legs: [0], rightLegs: [1, 2] };
   const report = JSON.parse(fs.readFileSync(file, 'utf8'));

@@ -2,6 +2,7 @@
 
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { storedState } from '../../../stored-record.ts';
 import { byteAt } from '../support/file-tools.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
 import { bootNewMachine, fs, KIB, MIB, overwrite, scratchDirectory } from '../support/stage.ts';
@@ -122,9 +123,7 @@ describe('a check of an active mirror', () => {
       true,
       true,
     ]);
-    const { primary } = JSON.parse(
-      fs.readFileSync(path.join(mirror.stateDir, 'm.state.json'), 'utf8'),
-    );
+    const { primary } = storedState(fs, mirror.stateDir);
     expect(primary).toBe(1);
   });
 

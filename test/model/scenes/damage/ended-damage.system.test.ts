@@ -1,6 +1,5 @@
-/** What status, report and incidents say after damage was overwritten, or a checksum given up. */
-import path from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
+import { storedCheck } from '../../../stored-record.ts';
 import { bootNewMachine, fs, poll } from '../support/stage.ts';
 import { BLOCK, damage, IO_ERROR, summedMirror } from '../support/summed-mirror.ts';
 
@@ -12,8 +11,7 @@ test('a write over a block that no leg has right ends its mismatch, also in the 
   await mirror.run('check', 'm');
   expect(await mirror.status()).toMatchObject({ mismatchedRegions: 1 });
   await client.write(BLOCK, Buffer.alloc(BLOCK, 7));
-  const readReport = (): unknown =>
-    JSON.parse(fs.readFileSync(path.join(mirror.stateDir, 'm.check'), 'utf8'));
+  const readReport = (): unknown => storedCheck(fs, mirror.stateDir);
   await poll(readReport).toMatchObject({ differing: [], findings: [] });
   await poll(() => mirror.status()).toMatchObject({ health: 'ok' });
   expect(await mirror.do('check', 'm', '--list')).toContain('the legs differed');

@@ -1,6 +1,7 @@
 /** A mirror outlives its checksums, says that they are gone, and computes those that it lacks. */
 import { randomBytes } from 'node:crypto';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { storedCheck } from '../../../stored-record.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
 import {
   bootNewMachine,
@@ -194,7 +195,7 @@ describe('the check that computes the checksums', () => {
 
   test('starts again at its first region after a crash', async () => {
     const mirror = await computing();
-    const stored = () => JSON.parse(fs.readFileSync(`${mirror.stateDir}/m.check`, 'utf8'));
+    const stored = () => storedCheck(fs, mirror.stateDir);
     await poll(() => stored().next > 0).toBe(true);
     await mirror.kill();
     await mirror.activate();

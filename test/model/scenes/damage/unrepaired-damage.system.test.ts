@@ -1,6 +1,7 @@
 /** What becomes of damaged blocks that are known, but not healed. */
 import { randomBytes } from 'node:crypto';
 import { beforeEach, expect, test } from 'vitest';
+import { storedState } from '../../../stored-record.ts';
 import { bootNewMachine, fs, MIB, poll } from '../support/stage.ts';
 import { BLOCK, damage, IO_ERROR, summedMirror } from '../support/summed-mirror.ts';
 
@@ -171,8 +172,7 @@ test('a crash does not cost the sum of a damaged block whose right leg is offlin
   await client.flush();
   damage(legs[0], 0);
   await expect(client.read(0, BLOCK)).rejects.toThrow(IO_ERROR);
-  const stateFile = `${mirror.stateDir}/m.state.json`;
-  await poll(() => fs.readFileSync(stateFile, 'utf8')).toMatch(/"wrong": *\[\s*\{/);
+  await poll(() => JSON.stringify(storedState(fs, mirror.stateDir))).toMatch(/"wrong": *\[\s*\{/);
   await mirror.kill();
   const next = await mirror.serve();
   await expect(next.read(0, BLOCK)).rejects.toThrow(IO_ERROR);

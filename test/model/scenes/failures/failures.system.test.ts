@@ -7,6 +7,7 @@
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { NbdClient } from '../../../../src/nbd/client/nbd-client.ts';
+import { storedState } from '../../../stored-record.ts';
 import { byteAt } from '../support/file-tools.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
 import { bootNewMachine, fs, KIB, poll, scratchDirectory, stage } from '../support/stage.ts';
@@ -23,10 +24,7 @@ const activate = (...faults: string[]) => mirror.serve(faults);
 const activateWithTimeLimit = (...faults: string[]) => mirror.serve(faults, '--io-timeout', '2');
 const dm = () => mirror.dm();
 
-function stateFile() {
-  const file = path.join(mirror.stateDir, 'm.state.json');
-  return JSON.parse(fs.readFileSync(file, 'utf8'));
-}
+const stateFile = () => storedState(fs, mirror.stateDir);
 
 const block = (value: number) => Buffer.alloc(BLOCK, value);
 const onLeg = (leg: number, at = AT) => byteAt(mirror.legs[leg] ?? '', at);

@@ -2,6 +2,7 @@
 
 import { beforeEach, expect, test } from 'vitest';
 import { wordForLeg } from '../../../../src/schema/leg-names.ts';
+import { storedCheck } from '../../../stored-record.ts';
 import { ModelDisk, reboot } from '../support/model-disk.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
 import { bootNewMachine, fs, KIB, MIB, poll, scratchDirectory } from '../support/stage.ts';
@@ -88,7 +89,7 @@ test('the report of a check follows the disks', async () => {
   await mirror.do('deactivate', 'm', '--yes');
   await reboot(wrong, first, second);
   await mirror.activate();
-  const report = JSON.parse(fs.readFileSync(`${mirror.stateDir}/m.check`, 'utf8'));
+  const report = storedCheck(fs, mirror.stateDir);
   expect(report).toMatchObject({ legs: [first.path, second.path, wrong.path], differing: [2, 1] });
 });
 
@@ -97,8 +98,7 @@ test('the comparison of imported USB disks follows their names', async () => {
   await (await used(disks, '--region-size', '512K')).do('deactivate', 'm');
   const imported = new ModelMirror(scratchDirectory(), []);
   await imported.do('import', 'm', ...disks.map(({ path }) => path));
-  const file = `${imported.stateDir}/m.check`;
-  const read = () => JSON.parse(fs.readFileSync(file, 'utf8'));
+  const read = () => storedCheck(fs, imported.stateDir);
   for (const disk of disks) await disk.unplug();
   const legs = [disks[0].plug('/dev/sdd'), disks[1].plug('/dev/sdc')];
   await imported.do('leg', 'clear', 'm', '1');

@@ -4,6 +4,7 @@
  */
 import path from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
+import { recordFile, storedState } from '../../../stored-record.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
 import { bootNewMachine, fs, KIB, MIB, scratchDirectory } from '../support/stage.ts';
 
@@ -11,9 +12,9 @@ const SIZE = 4 * MIB;
 const REGION = 512 * KIB;
 
 let mirror: ModelMirror;
-const file = () => path.join(mirror.stateDir, 'm.state.json');
+const file = () => recordFile(mirror.stateDir);
 const edit = (change: (known: Record<string, unknown>) => object) =>
-  fs.writeFileSync(file(), JSON.stringify(change(JSON.parse(fs.readFileSync(file(), 'utf8')))));
+  fs.writeFileSync(file(), JSON.stringify(change({ ...storedState(fs, mirror.stateDir) })));
 const plan = async (...words: string[]) =>
   (await mirror.run('activate', 'm', '-n', ...words)).stderr;
 

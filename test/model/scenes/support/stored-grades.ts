@@ -1,7 +1,6 @@
-/** Gives blocks of an inactive mirror a grade, as the engine does after a crash. */
-import path from 'node:path';
 import { key } from '../../../../src/cluster/rules/transaction.ts';
 import { type LegDamage, NO_DAMAGE } from '../../../../src/schema/damage-record.ts';
+import { recordFile, splitRecord } from '../../../stored-record.ts';
 import type { ModelMirror } from './model-mirror.ts';
 import { commit } from './shared-log.ts';
 import { fs } from './stage.ts';
@@ -12,7 +11,8 @@ export function gradeInStateFile(
   grades: Partial<LegDamage>,
   ofLegs: readonly Partial<LegDamage>[] = [],
 ): void {
-  const file = path.join(stateDir, 'm.state.json');
+  splitRecord(fs, stateDir);
+  const file = recordFile(stateDir);
   const state = JSON.parse(fs.readFileSync(file, 'utf8'));
   for (const [leg, record] of state.legs.entries())
     record.damage = { ...NO_DAMAGE, ...record.damage, ...grades, ...ofLegs[leg] };

@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
 import { withChosenChecksums } from '../../../chosen-checksums.ts';
+import { splitRecord } from '../../../stored-record.ts';
 import { ModelMirror } from './model-mirror.ts';
 import { fs, KIB, MIB, overwrite, scratchDirectory } from './stage.ts';
 
@@ -19,6 +20,7 @@ export function damage(file: string, at: number, bytes: number | Uint8Array = 16
 
 /** The next activation begins a check as the schedule would, but a slow one. The mirror has been checked before. */
 export function orderSlowCheck({ stateDir }: ModelMirror): void {
+  splitRecord(fs, stateDir);
   const file = path.join(stateDir, 'm.check');
   const slow = { state: 'running', next: 0, scheduled: true, throttle: { bytesPerSecond: 16_384 } };
   fs.writeFileSync(file, JSON.stringify({ ...JSON.parse(fs.readFileSync(file, 'utf8')), ...slow }));
