@@ -97,6 +97,10 @@ function nearTo(ranges: ByteRanges, others: ByteRanges): { from: number; near: B
 const replaced = (ranges: ByteRanges, from: number, count: number, by: ByteRanges): ByteRanges =>
   ranges.slice(0, from).concat(by, ranges.slice(from + count));
 
+export function largestRanges(ranges: ByteRanges, count: number): ByteRanges {
+  return joinRanges(ranges.toSorted((one, other) => other.length - one.length).slice(0, count));
+}
+
 /** Cuts `range` at the multiples of `unitBytes`. */
 export function* unitsOf(range: ByteRange, unitBytes: number): Generator<ByteRange> {
   for (let at = range.offset; at < endOf(range); ) {

@@ -291,7 +291,8 @@ export class ActiveMirror {
       case 'failed':
         throw new MirrorError(message.code, message.message, {}, message.hint);
       case 'writeState': {
-        const ok = await this.#activeStore.writeState(message.state);
+        const findCheck = () => this.#reload.check.reportWithMismatches;
+        const ok = await this.#activeStore.writeState(message.state, findCheck);
         return this.#worker.post({ kind: 'stateWritten', ok });
       }
       case 'saveVersion':

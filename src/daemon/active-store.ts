@@ -18,6 +18,7 @@ import type { Idleness } from '../io/idleness.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import type { LegFacts } from '../legs/leg.ts';
 import type { Admitted } from '../legs/remote/leg-connections.ts';
+import type { CheckReport } from '../schema/check-report.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import type { EngineEvent } from '../schema/event.ts';
 import type { OtherUse, StateFile } from '../schema/recorded-state.ts';
@@ -76,8 +77,11 @@ export interface ActiveStore {
   start(host: StoreHost): EngineStart['shared'];
   /** The log agrees with the engine. Clients are served when this has resolved. */
   begin(state: PersistentState): Promise<void>;
-  /** False if the state could not be written; then the engine must not acknowledge the write. */
-  writeState(state: PersistentState): Promise<boolean>;
+  /**
+   * False if the state could not be written; then the engine must not acknowledge the write. A store
+   * that has the mismatches in the same record commits the result of `findCheck` with the state.
+   */
+  writeState(state: PersistentState, findCheck?: () => CheckReport | null): Promise<boolean>;
   /** Writes the state file again as it was last written, if the store has one. */
   rewriteState?(): void;
   /** Marks those of `legs` that have missed writes, unless their servers do that (schema/partial-leg.ts). */

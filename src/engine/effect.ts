@@ -42,10 +42,17 @@ export interface PersistentState {
   readonly hints: ByteRanges;
   /** See `Trust.differsInFreeSpace`. */
   readonly differsInFreeSpace?: true | undefined;
+  readonly foreign?: StoredForeignBytes | undefined;
   /** See `Trust.isIncomplete`. */
   readonly isIncomplete?: true | undefined;
   /** See `Journal.isVoid`. */
   readonly isJournalVoid?: true | undefined;
+}
+
+/** See foreign-list.ts. */
+export interface StoredForeignBytes {
+  readonly ranges: ByteRanges;
+  readonly legs: LegMask;
 }
 
 export type CheckEvent =

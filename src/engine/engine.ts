@@ -133,7 +133,11 @@ export class Engine {
     const parts = { log, stateWriter: writer, flushes, scheduler, repair, sums };
     this.#writes = new WritePath(state, parts, add, remoteLegs);
     this.trims = new TrimPath(state, this.#writes);
-    this.#freeSpace = new FreeSpace(state, this.trims, options.freeMarginBytes);
+    this.#freeSpace = new FreeSpace(
+      state,
+      { ...parts, trims: this.trims },
+      options.freeMarginBytes,
+    );
     this.#lostData = new LostDataPath(
       state,
       writer,
@@ -396,7 +400,9 @@ export class Engine {
     this.check.tick();
     this.repair.tick();
     this.#stateWriter.tick();
-    if (this.#stopPhase === 'none') this.#sweep.tick();
+    if (this.#stopPhase !== 'none') return;
+    this.#sweep.tick();
+    this.#freeSpace.tick();
   }
 
   /** A shared log is on no disk of this machine. */
@@ -597,6 +603,7 @@ export class Engine {
     const journal = this.state.sums?.journal;
     const swept = (): void => {
       this.#stopPhase = 'swept';
+      this.#freeSpace.finish();
       this.#stateWriter.writeSoon();
     };
     this.#stopPhase = 'sweeping';

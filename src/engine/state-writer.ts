@@ -57,6 +57,7 @@ export class StateWriter {
     this.#written = state.log.traits.hasOtherWriters ? { ...current, missing: NO_LEGS } : current;
     this.#triedDamage = current.damage;
     this.#recordedLost = current.lost;
+    state.trust.foreignBytes.list.noteStored(current.foreign, false);
   }
 
   get current(): PersistentState {
@@ -143,6 +144,7 @@ export class StateWriter {
     this.#writing = this.current;
     this.#triedDamage = this.#writing.damage;
     this.#recordedLost = joinRanges([...this.#recordedLost, ...this.#writing.lost]);
+    this.#state.trust.foreignBytes.list.noteStored(this.#writing.foreign, false);
     this.#callbacks = this.#nextCallbacks;
     this.#nextCallbacks = [];
     const state = this.#writing;
@@ -182,6 +184,7 @@ export class StateWriter {
   writeEnded(isDurable: boolean): void {
     invariant(this.#writing !== null, 'no write of the state file is in flight');
     if (isDurable) this.#recordedLost = this.#writing.lost;
+    this.#state.trust.foreignBytes.list.noteStored(this.#writing.foreign, isDurable);
     this.#written = isDurable ? this.#writing : null;
     this.#writing = null;
     const callbacks = this.#callbacks;
@@ -216,6 +219,7 @@ function isEqual(one: PersistentState, other: PersistentState | null): boolean {
     one.damage === other.damage &&
     one.intact === other.intact &&
     one.hints === other.hints &&
+    one.foreign === other.foreign &&
     one.isIncomplete === other.isIncomplete &&
     one.isJournalVoid === other.isJournalVoid &&
     one.differsInFreeSpace === other.differsInFreeSpace

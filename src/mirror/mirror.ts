@@ -23,7 +23,7 @@ import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-statu
 import { findValidDefinition, listMirrors, readDefinition } from '../state-dir/definition-file.ts';
 import { findDaemon, isSubstitute, lockMirror, type MirrorLock } from '../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../state-dir/paths.ts';
-import { readOnlyStateError } from '../state-dir/read-only-state.ts';
+import { isStateReadOnly, readOnlyStateError } from '../state-dir/read-only-state.ts';
 import { upgradeFiles } from '../state-dir/upgrade-files.ts';
 import type { MirrorStore, PreparedActivation, SharedFacts } from '../store/mirror-store.ts';
 import { openStore } from '../store/open-store.ts';
@@ -153,7 +153,9 @@ export class Mirror implements MirrorAccess {
     if (inherited === undefined) await refuseWaiting(this);
     const lock = inherited ?? lockMirror(this.paths, this.name, 'activate');
     try {
-      if (isSubstitute(this.paths, this.name, lock)) await this.#refuseWrites(request, store);
+      const isElsewhere = isSubstitute(this.paths, this.name, lock);
+      if (isElsewhere && isStateReadOnly(this.paths, this.name))
+        await this.#refuseWrites(request, store);
       else if (!request.dryRun)
         await upgradeFiles(this.paths, this.name, () => store.readDefinition());
       const prepared = await store.prepareActivation(request, lock);

@@ -87,6 +87,8 @@ export interface LegRecord extends LegPlace {
   readonly isWitness?: boolean | undefined;
   /** A remote leg has missed writes, but was complete when it was last seen (store/files/awaited-legs.ts). */
   readonly hasLeftComplete?: boolean | undefined;
+  /** In `StateFile.foreign`, it may have what its disk held before it joined the mirror. */
+  readonly hasForeignBytes?: boolean | undefined;
 }
 
 /** A disk keeps its cache for as long as this stays the same. */
@@ -113,6 +115,12 @@ export function withOtherUse(stateFile: StateFile, leg: LegPlace, use: OtherUse 
   if (record === undefined || record.otherUse?.isSure) return stateFile;
   const changed = { ...record, otherUse: use ?? undefined };
   return { ...stateFile, legs: stateFile.legs.map((one) => (one === record ? changed : one)) };
+}
+
+interface ForeignRanges {
+  readonly ranges: ByteRanges;
+  /** Of the first bytes of the mirror after a deactivation (store/files/foreign-evidence.ts). */
+  readonly headHash?: string | undefined;
 }
 
 export interface StateFile extends Lineage {
@@ -142,6 +150,8 @@ export interface StateFile extends Lineage {
   readonly grownFrom?: number | undefined;
   /** Legs were left out of sync where a file system has discarded. It changes only what `status` says. */
   readonly differsInFreeSpace?: boolean | undefined;
+  /** Discarded bytes that no client has written since (engine/free-space/foreign-list.ts). Absent: none. */
+  readonly foreign?: ForeignRanges | undefined;
   /** The engine has had checksums, so it is a loss if the next activation finds none. */
   readonly hasSums?: boolean | undefined;
   /** The hash of the log after the deactivation; null while the mirror is active. */

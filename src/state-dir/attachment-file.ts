@@ -57,6 +57,7 @@ const attachmentRecord = record({
   kind: 'attachment',
   format: FORMATS.attachment,
   reader: attachment,
+  survivesFullDisk: true,
 });
 
 /** Null: the mirror is not attached. */

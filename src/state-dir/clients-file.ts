@@ -12,7 +12,7 @@ import type { ClientIdentity, KnownClient } from '../schema/waiting-clients.ts';
 import { ATTACHED_DEVICE, CLIENT_STATES, isSameClient } from '../schema/waiting-clients.ts';
 import { bootId, readAttachment } from './attachment-file.ts';
 import { record, withRepairHint } from './json-file.ts';
-import { filePath, type StatePaths } from './paths.ts';
+import type { StatePaths } from './paths.ts';
 
 export interface ClientsFile {
   /** Of the mirror: the file outlives `remove`, because its clients would reconnect to a new one. */
@@ -33,11 +33,14 @@ const clientsRecord = record({
   kind: 'clients',
   format: FORMATS.clients,
   reader: object({ uuid: text, bootId: text, clients: listOf(client) }),
+  survivesFullDisk: true,
 });
+
+export const clientsPath = clientsRecord.path;
 
 /** Without processes that have ended; null if no client is left. Throws a `FileError`. */
 export function readClients(paths: StatePaths, name: string): ClientsFile | null {
-  const file = quoted(filePath(paths, name, 'clients'));
+  const file = quoted(clientsPath(paths, name));
   return withRepairHint(`stop all clients that wait for ${name}, then: rm ${file}`, () => {
     const found = clientsRecord.read(paths, name);
     if (found === null) return null;

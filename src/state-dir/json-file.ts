@@ -4,19 +4,25 @@
  * the history and the checksums are appended or written in place, so they have code of their own.
  */
 
-import { constants, fstatSync, statSync } from 'node:fs';
+import { constants, existsSync, fstatSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { type Advice, command, step } from '../core/advice.ts';
-import { MirrorError } from '../core/errors.ts';
+import { attempt, MirrorError } from '../core/errors.ts';
 import { type Format, HINT_UPGRADE, LaterVersion } from '../core/format-versions.ts';
 import { describeFault, JsonFault, type Reader, readEditedJson } from '../core/json-reader.ts';
 import { quoted } from '../core/printable.ts';
 import { decodeText, readBounded } from '../io/open/read-bounded.ts';
 import { withOpenFile } from '../io/syscalls/file-calls.ts';
 import { type Upgrade, versioned } from '../upgrade/versioned.ts';
-import { cannotRead, type FileError } from './file-errors.ts';
-import { type FileKind, filePath, type StatePaths } from './paths.ts';
-import { changeFile, removeFile, replaceFile } from './write-file.ts';
+import { cannotRead, type FileError, isOfFullDisk } from './file-errors.ts';
+import {
+  type FileKind,
+  filePath,
+  inRuntimeDirectory,
+  makeRuntimeDirectory,
+  type StatePaths,
+} from './paths.ts';
+import { changeFile, overwriteJson, removeFile } from './write-file.ts';
 
 const { O_RDONLY, O_NOFOLLOW } = constants;
 /** The largest files that mirrorctl writes there have a few MiB. */
@@ -32,9 +38,16 @@ interface RecordOptions<Value> {
   readonly isIndented?: true;
   /** The file may contain shell commands, so root refuses it if a stranger owns it. */
   readonly hasCommands?: true;
+  /**
+   * A start needs the file. On a full disk it is overwritten in place, or else kept in the runtime directory
+   * until the state directory takes it again.
+   */
+  readonly survivesFullDisk?: true;
 }
 
 export interface JsonRecord<Value> {
+  /** Where the file is now. */
+  path(paths: StatePaths, name: string): string;
   /**
    * Null if the file does not exist. `readDocument` replaces the reader and the upgrade, if they
    * depend on the mirror. Throws a `FileError`.
@@ -49,21 +62,47 @@ export interface JsonRecord<Value> {
 }
 
 export function record<Value>(options: RecordOptions<Value>): JsonRecord<Value> {
-  const { kind, format, isIndented, hasCommands } = options;
+  const { kind, format, isIndented, hasCommands, survivesFullDisk } = options;
   const anyVersion = versioned(format, options.reader, options.upgrade);
   const textOf = (document: object): string =>
     `${JSON.stringify({ schema: format.schema, ...document }, null, isIndented && 2)}\n`;
+  const findSubstitute = (paths: StatePaths, name: string): string | null => {
+    const file = survivesFullDisk && filePath(inRuntimeDirectory(paths), name, kind);
+    return file && file !== filePath(paths, name, kind) && existsSync(file) ? file : null;
+  };
+  const removeSubstitute = (paths: StatePaths, name: string): void => {
+    const substitute = findSubstitute(paths, name);
+    if (substitute !== null) removeFile(substitute);
+  };
+  const pathOf: JsonRecord<Value>['path'] = (paths, name) =>
+    findSubstitute(paths, name) ?? filePath(paths, name, kind);
+  const change: JsonRecord<Value>['change'] = (paths, name, makeDocument) => {
+    let text: string | null = null;
+    const makeText = (): string | null => {
+      const document = makeDocument();
+      text = document && textOf(document);
+      return text;
+    };
+    const file = filePath(paths, name, kind);
+    const changed = attempt(() => changeFile(file, makeText));
+    if (!changed.ok && !(survivesFullDisk && isOfFullDisk(changed.error))) throw changed.error;
+    if (changed.ok || attempt(() => overwriteJson(file, makeText())).ok) {
+      if (text !== null) removeSubstitute(paths, name);
+      return;
+    }
+    makeRuntimeDirectory(paths);
+    changeFile(filePath(inRuntimeDirectory(paths), name, kind), makeText);
+  };
   return {
+    path: pathOf,
     read: (paths, name, reader = anyVersion) =>
-      readJsonFile(filePath(paths, name, kind), reader, hasCommands),
-    write: (paths, name, document) => replaceFile(filePath(paths, name, kind), textOf(document)),
-    change(paths, name, makeDocument) {
-      changeFile(filePath(paths, name, kind), () => {
-        const document = makeDocument();
-        return document && textOf(document);
-      });
+      readJsonFile(pathOf(paths, name), reader, hasCommands),
+    write: (paths, name, document) => change(paths, name, () => document),
+    change,
+    remove(paths, name) {
+      removeFile(filePath(paths, name, kind));
+      removeSubstitute(paths, name);
     },
-    remove: (paths, name) => removeFile(filePath(paths, name, kind)),
   };
 }
 

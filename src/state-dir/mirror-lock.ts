@@ -12,8 +12,8 @@
  * `activate --detach` locks the mirror and passes the lock to the daemon.
  *
  * If the state directory is on a file system that has turned read-only, an activation locks
- * RUNTIME_DIR/NAME.lock instead, so that the data can be read. A process with one of the two locks then
- * tests the other.
+ * RUNTIME_DIR/NAME.lock instead, so that the data can be read. So does any process if that file system is
+ * too full for an empty file. A process with one of the two locks then tests the other.
  */
 
 import {
@@ -33,7 +33,7 @@ import { readSysfs, statOf } from '../io/identity/device-identity.ts';
 import { namesIn } from '../io/open/device-holders.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from '../io/open/file-locks.ts';
 import { errnoName } from '../io/syscalls/io-error.ts';
-import { isOfReadOnlyDisk, writing } from './file-errors.ts';
+import { isOfFullDisk, isOfReadOnlyDisk, writing } from './file-errors.ts';
 import { readText } from './json-file.ts';
 import {
   checkMirrorName,
@@ -80,13 +80,14 @@ export function lockMirror(paths: StatePaths, name: string, purpose: LockPurpose
   const [usual, substitute] = lockPaths(paths, name, purpose);
   const first = attempt(() => lockOnly(name, usual, substitute, purpose));
   if (first.ok) return first.value;
-  if (purpose !== 'activate' || !isOfReadOnlyDisk(first.error)) throw first.error;
+  const isForRescue = purpose === 'activate' && isOfReadOnlyDisk(first.error);
+  if (!isForRescue && !isOfFullDisk(first.error)) throw first.error;
   const second = attempt(() => {
     makeRuntimeDirectory(paths);
     return lockOnly(name, substitute, usual, purpose);
   });
   if (second.ok) return second.value;
-  throw second.error.code === 'MIRROR_ACTIVE' ? second.error : first.error;
+  throw ['MIRROR_ACTIVE', 'MIRROR_BUSY'].includes(second.error.code) ? second.error : first.error;
 }
 
 /** Locks `file`, unless that or `other` is locked already. */
@@ -155,7 +156,7 @@ export function findDaemon(
 
 /** True while a command that is no daemon has locked the mirror. */
 export function isLockedByCommand(paths: StatePaths, name: string): boolean {
-  return findHolder(lockPath(paths, name, 'change'))?.purpose === 'change';
+  return lockPaths(paths, name, 'change').some((file) => findHolder(file)?.purpose === 'change');
 }
 
 /** Null if the file is not locked. */

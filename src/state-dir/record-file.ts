@@ -10,7 +10,7 @@
 
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { joinRanges } from '../core/byte-ranges.ts';
+import { joinRanges, largestRanges } from '../core/byte-ranges.ts';
 import { attempt, type MirrorError, type Result, tryOrNull } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
 import { invariant } from '../core/invariant.ts';
@@ -39,7 +39,7 @@ export interface StoredRecord {
 }
 
 const RESERVED_BYTES = { min: 16 * 1024, perLegMax: 256 * 1024 };
-/** A list of mismatches that does not fit on a full disk is reduced to so many runs. */
+/** A list that does not fit on a full disk is reduced to so many runs. */
 const RUNS_ON_FULL_DISK = 64;
 
 const recordFile = (paths: StatePaths, name: string): string => filePath(paths, name, 'stateFile');
@@ -176,13 +176,18 @@ function announceLegs(...definitions: MirrorDefinition[]): void {
   announceDisks(definitions.flatMap(({ legs }) => legs.map(({ path }) => path)));
 }
 
-/** On a full disk, first the details of the check give way, and then the history of the log. */
+/** On a full disk, first the details give way, and then the history of the log. */
 function writeRecord(paths: StatePaths, record: MirrorRecord): void {
   makeDirectory(paths.stateDir);
   const written = attempt(() => writeWhole(paths, record));
   if (written.ok) return;
   if (!isOfFullDisk(written.error)) throw written.error;
-  const brief = { ...record, check: record.check && withoutDetails(record.check) };
+  const { stateFile, check } = record;
+  const brief = {
+    ...record,
+    stateFile: stateFile && withShorterList(stateFile),
+    check: check && withoutDetails(check),
+  };
   if (attempt(() => writeWhole(paths, brief)).ok) return;
   removeFile(filePath(paths, record.definition.name, 'history'));
   writeWhole(paths, brief);
@@ -207,6 +212,11 @@ function writeWhole(paths: StatePaths, { definition, stateFile, check }: MirrorR
   const reservedBytes = Math.max(RESERVED_BYTES.min, scaled);
   const detectsCopy = stateFile?.open === true;
   writeSlots(recordFile(paths, name), document, { reservedBytes, detectsCopy });
+}
+
+function withShorterList({ foreign, ...stateFile }: StateFile): StateFile {
+  const ranges = largestRanges(foreign?.ranges ?? [], RUNS_ON_FULL_DISK);
+  return { ...stateFile, foreign: foreign && { ...foreign, ranges } };
 }
 
 /** No mismatch is forgotten: if there are too many, the regions around them are compared again. */

@@ -101,6 +101,6 @@ export function writeServedLeg(paths: StatePaths, name: string, leg: ServedLeg):
     const file = filePath(paths, name, 'definition');
     const { errno } = expected(error).facts;
     if (!isNoSpace(String(errno)) || !existsSync(file)) throw error;
-    overwriteJson(file, leg);
+    overwriteJson(file, JSON.stringify(leg));
   }
 }

@@ -114,11 +114,15 @@ function openInTurn(file: string, access: number): number {
  * write. Blanks keep its length. A power cut can tear it, so this is only for a disk that is full.
  * Durable when it returns. Throws STATE_WRITE_FAILED.
  */
-export function overwriteJson(file: string, value: object): void {
+export function overwriteJson(file: string, json: string | null): void {
+  if (json === null) return;
   writeOpened(file, O_WRONLY, (fd) => {
-    const json = JSON.stringify(value);
-    const blanks = Math.max(0, fstatSync(fd).size - Buffer.byteLength(json));
-    writeFileSync(fd, json + ' '.repeat(blanks));
+    const { size, blocks } = fstatSync(fd);
+    const bytes = Buffer.byteLength(json);
+    // Otherwise the write would fail halfway.
+    if (bytes > Math.max(size, blocks * 512))
+      throw Object.assign(new Error('it is full'), { code: 'ENOSPC' });
+    writeFileSync(fd, json + ' '.repeat(Math.max(0, size - bytes)));
     fsyncSync(fd);
   });
 }

@@ -1,8 +1,8 @@
 /** A command that fails halfway can be repeated, and one that keeps the terminal says so. */
 import fs, { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { Bench } from './run-command.ts';
 import { blockRecord } from '../stored-record.ts';
+import { Bench } from './run-command.ts';
 
 const CREATE = ['create', 'm0', 'a.img', 'b.img', '--size', '1M'];
 

@@ -42,16 +42,16 @@ const SHORTCUTS: readonly Patch[] = [
   { text: 'Buffer.alloc(REPORT_BYTES)', by: 'Buffer.alloc(offset + into.length)' },
   { text: 'isDeeperThan(DEPTH_MAX, parsed)', by: 'false' },
   {
-    text: 'return readEditedJson(text, reader);',
-    by: 'return remember(reader, text, () => readEditedJson(text, reader));',
+    text: '() => readEditedJson(text, reader)',
+    by: '() => remember(reader, text, () => readEditedJson(text, reader))',
   },
   {
     text: 'readJson(json, versioned(FORMATS.legReport, legReport))',
     by: 'remember(legReport, json, () => readJson(json, versioned(FORMATS.legReport, legReport)))',
   },
   {
-    text: 'definitionRecord(name).read(',
-    by: 'remember(definitionRecord, name, () => definitionRecord(name)).read(',
+    text: 'versioned(FORMATS.definition, currentDefinitionReader(name), withoutRecordUuids)',
+    by: 'remember(definitionReader, name, () => versioned(FORMATS.definition, currentDefinitionReader(name), withoutRecordUuids))',
   },
   {
     text: 'const parsed = meow({',

@@ -69,6 +69,8 @@ export class ActiveCheck {
   /** The state that the report gets when the engine has stopped the check. */
   #stateAfterStop: CheckReport['state'] = 'running';
   #isRunning = false;
+  /** False as long as neither the record nor the engine has had a mismatch. */
+  #hasHadMismatches: boolean;
   #wasRefused = false;
   /** Regions were put in doubt while the check was running. */
   #isOvertaken = false;
@@ -84,6 +86,7 @@ export class ActiveCheck {
     this.#file = previous ? { report: previous, error: null } : readCheckFile(paths, definition);
     const { report } = this.#file;
     this.#recorder = new CheckRecorder(definition, report, differing, () => new Date());
+    this.#hasHadMismatches = Boolean(report?.differing.length || report?.imported);
     if (host.copiesEverything && report !== null && !isUnfinished(report)) {
       this.#recorder.update({ state: 'outdated' });
     }
@@ -91,6 +94,14 @@ export class ActiveCheck {
 
   get report(): CheckReport | null {
     return this.#recorder.report;
+  }
+
+  /**
+   * For a commit of the state, so that a mismatch begins and ends together with the damage or the resync
+   * behind it. Null for a mirror without mismatches, because the report scans all regions.
+   */
+  get reportWithMismatches(): CheckReport | null {
+    return this.#hasHadMismatches ? this.report : null;
   }
 
   /** Why the last report is unknown, until a check has replaced it. */
@@ -149,6 +160,7 @@ export class ActiveCheck {
   ): Promise<void> {
     refuseLaterReport(this.#file);
     if (!this.#recorder.awaitComparison(isInDoubt)) return;
+    this.#hasHadMismatches = true;
     if (this.#isRunning) this.#isOvertaken = true;
     else if (this.report?.state === 'running') this.#recorder.update({ state: 'stopped' });
     if (isReadOnly) return;
@@ -206,10 +218,7 @@ export class ActiveCheck {
       this.writeReport();
       return null;
     }
-    if (event.event === 'mismatch') {
-      const { region, repairs: repaired, difference } = event;
-      this.#recorder.add({ region, repaired, ...difference });
-    }
+    if (event.event === 'mismatch') this.#addMismatch(event);
     if (event.event === 'mismatch' || event.event === 'unreadable') {
       this.#eventCounts[event.event] += 1;
       if (this.#eventCounts[event.event] > EVENTS_MAX) return null;
@@ -218,13 +227,20 @@ export class ActiveCheck {
     return withRepair(formatEvent(event, this.#host.definition, failure), event, this.report);
   }
 
+  /** The first ones are committed at once, and a flood of them with the next report. */
+  #addMismatch({ region, repairs, difference }: Extract<MirrorEvent, { event: 'mismatch' }>): void {
+    this.#recorder.add({ region, repaired: repairs, ...difference });
+    this.#hasHadMismatches = true;
+    if (!repairs && this.#eventCounts.mismatch < EVENTS_MAX) this.writeReport();
+  }
+
   /** Stops the timer. */
   close(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
     this.#timer = null;
   }
 
-  /** The check continues if the report cannot be written. */
+  /** The check continues if that fails. Each later commit of the state then includes the mismatches. */
   writeReport(): void {
     const { report } = this;
     if (report === null) return;

@@ -19,15 +19,17 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import type { Advice } from '../../core/advice.ts';
-import { MirrorError, type MirrorErrorCode } from '../../core/errors.ts';
+import { attempt, MirrorError, type MirrorErrorCode } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import { startProgram } from '../../io/programs.ts';
 import { startProtected } from '../../io/syscalls/io-flusher.ts';
+import { isOfFullDisk, isOfReadOnlyDisk } from '../../state-dir/file-errors.ts';
 import type { LockPurpose, MirrorLock } from '../../state-dir/mirror-lock.ts';
-import { inheritLock, isSubstitute, lockMirror } from '../../state-dir/mirror-lock.ts';
+import { inheritLock, lockMirror } from '../../state-dir/mirror-lock.ts';
 import {
   filePath,
   inRuntimeDirectory,
+  makeRuntimeDirectory,
   type StatePaths,
   withOwnSockets,
 } from '../../state-dir/paths.ts';
@@ -117,6 +119,18 @@ async function readReports(
   return result;
 }
 
+/** They go to the runtime directory if the state directory takes no file. */
+function openMessages(paths: StatePaths, name: string, purpose: Purpose): number {
+  // The messages of an active mirror are kept when it is attached.
+  const open = (directories: StatePaths): number =>
+    openOutput(filePath(directories, name, 'messages'), purpose === 'activate');
+  const opened = attempt(() => open(paths));
+  if (opened.ok) return opened.value;
+  if (!isOfFullDisk(opened.error) && !isOfReadOnlyDisk(opened.error)) throw opened.error;
+  makeRuntimeDirectory(paths);
+  return open(inRuntimeDirectory(paths));
+}
+
 function spawnDaemon(
   environment: Caller,
   paths: StatePaths,
@@ -127,10 +141,7 @@ function spawnDaemon(
   const lock = lockMirror(paths, name, purpose);
   let messages: number;
   try {
-    const isElsewhere = purpose === 'activate' && isSubstitute(paths, name, lock);
-    const file = filePath(isElsewhere ? inRuntimeDirectory(paths) : paths, name, 'messages');
-    // The messages of an active mirror are kept when it is attached.
-    messages = openOutput(file, purpose === 'activate');
+    messages = openMessages(paths, name, purpose);
   } catch (error) {
     lock.release();
     throw error;

@@ -37,10 +37,12 @@ import {
   type LegRecord,
   type StateFile,
 } from '../../schema/recorded-state.ts';
+import type { StoredForeignBytes } from '../effect.ts';
 import { type CacheLoss, findCacheLoss } from '../identity/cache-loss.ts';
 import type { FoundLeg, LegJudgement } from '../identity/judge-leg.ts';
 import { compareStamps, HAS_LOST_DATA } from '../identity/judge-leg.ts';
 import { isMissing, type RecognizedLegs, recognizeLegs } from '../identity/recognize-legs.ts';
+import { maskOfLegs } from '../leg-mask.ts';
 import { isNewLog } from '../log/disk-format.ts';
 import { DiskLog } from '../log/disk-log.ts';
 import type { LogArea, ResumeDecision } from '../log/log-resume.ts';
@@ -100,6 +102,7 @@ export interface ActivationPlan {
   readonly grownFrom?: number | undefined;
   /** See `StateFile.differsInFreeSpace`. */
   readonly differsInFreeSpace?: true | undefined;
+  readonly foreign?: StoredForeignBytes | undefined;
   /** The legs that are stale or away, and have had data of the mirror. */
   readonly lagging?: readonly LegIndex[] | undefined;
   /** After a crash: those of them whose stamp cannot show that somebody has written to them since. */
@@ -182,7 +185,7 @@ export function planActivation(input: PlanInput): ActivationPlan {
     ),
     intact: findIntact(input, legs),
     crash: findCrash(definition, stateFile),
-    ...continuedFacts(stateFile),
+    ...continuedFacts(input, legs),
     ...findLagging(input, legs),
     absent: findAbsent(input, legs),
     damage: findDamage(input, legs),
@@ -191,10 +194,23 @@ export function planActivation(input: PlanInput): ActivationPlan {
 }
 
 function continuedFacts(
-  stateFile: StateFile | null,
-): Pick<ActivationPlan, 'grownFrom' | 'differsInFreeSpace'> {
-  const { grownFrom, differsInFreeSpace } = stateFile ?? {};
-  return { grownFrom, differsInFreeSpace: differsInFreeSpace || undefined };
+  input: PlanInput,
+  legs: RecognizedLegs,
+): Pick<ActivationPlan, 'grownFrom' | 'differsInFreeSpace' | 'foreign'> {
+  const { grownFrom, differsInFreeSpace } = legs.stateFile ?? {};
+  const foreign = findForeign(input, legs);
+  return { grownFrom, differsInFreeSpace: differsInFreeSpace || undefined, foreign };
+}
+
+/** Undefined if another program may have written to the listed bytes. */
+function findForeign(input: PlanInput, legs: RecognizedLegs): ActivationPlan['foreign'] {
+  const { stateFile, blank, inDoubt } = legs;
+  const isCurrent = input.source === null && inDoubt.length === 0 && isRecordCurrent(input, legs);
+  if (stateFile?.foreign === undefined || !isCurrent) return undefined;
+  const holders = stateFile.legs.flatMap(({ hasForeignBytes }, leg) =>
+    hasForeignBytes && !blank.includes(legIndex(leg)) ? [legIndex(leg)] : [],
+  );
+  return { ranges: stateFile.foreign.ranges, legs: maskOfLegs(holders) };
 }
 
 function findLagging(

@@ -18,6 +18,7 @@ import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { Doubt } from '../checksums/resume-sums.ts';
 import type { EngineContext, Knowledge } from '../engine-start.ts';
+import { ForeignBytes } from '../free-space/foreign-bytes.ts';
 import {
   allLegs,
   type LegMask,
@@ -70,6 +71,7 @@ export type PlannedStart = Pick<
   | 'crash'
   | 'grownFrom'
   | 'differsInFreeSpace'
+  | 'foreign'
   | 'lagging'
   | 'unwatched'
   | 'witnesses'
@@ -87,6 +89,7 @@ export function plannedStartOf(plan: PlannedStart): PlannedStart {
     crash,
     grownFrom,
     differsInFreeSpace,
+    foreign: plan.foreign,
     lagging,
     unwatched,
     witnesses,
@@ -154,6 +157,7 @@ export function optionsOfActivation(
     // After a crash, only checksums tell the regions with data from the others.
     differsInFreeSpace:
       start.differsInFreeSpace === true && (!crash?.isLast || doubt !== undefined),
+    foreignBytes: resumeForeignBytes(start, geometry, doubt),
     isIncomplete: doubt?.isIncomplete === true,
     addedFrom: findAdded(start),
     // The state file names no region for a vote once too many legs were absent (`Trust.stored`).
@@ -164,6 +168,17 @@ export function optionsOfActivation(
     hasUnreportedLoss: false,
   };
   return { ...engineOptions(definition, knowledge, view, context, null), named: start.named };
+}
+
+/** After a crash, only checksums show whether a rescue system has written to a leg. */
+function resumeForeignBytes(
+  { foreign, primary, crash, damage }: ActivationStart,
+  geometry: RegionGeometry,
+  doubt: Doubt | undefined,
+): ForeignBytes | undefined {
+  const mayBeWritten =
+    crash?.isLast && (doubt === undefined || damage.some((one) => one.isRescued));
+  return foreign && !mayBeWritten ? ForeignBytes.fromStored(geometry, foreign, primary) : undefined;
 }
 
 interface MarkContext extends Pick<Knowledge, 'geometry' | 'unsettled'> {

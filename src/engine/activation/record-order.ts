@@ -96,6 +96,7 @@ export function createStateFile(
     logHash: null,
     logIdentity: stateFile?.logIdentity,
     lost: unlessEmpty(plan.lost),
+    foreign: plan.foreign && stateFile?.foreign,
     grownFrom: plan.copyRegions > 0 ? stateFile?.grownFrom : undefined,
     ...(stateFile === null ? sizeOf(definition) : sizeOfLog(stateFile)),
   };
@@ -138,11 +139,12 @@ function whileAbsent(record: LegRecord, { inDoubt }: ActivationPlan): LegRecord 
 /** The intact ranges are stored only for a leg that is out of sync. */
 function storedRanges(
   missesSince: number | null,
-  { intact, damage }: Pick<PersistentState, 'intact' | 'damage'>,
+  { intact, damage, foreign }: Pick<PersistentState, 'intact' | 'damage' | 'foreign'>,
   leg: LegIndex,
-): Pick<LegRecord, 'intact' | 'damage'> {
+): Pick<LegRecord, 'intact' | 'damage' | 'hasForeignBytes'> {
   const listed = missesSince === null ? undefined : unlessEmpty(intact[leg]);
-  return { intact: listed, damage: storedDamage(damage[leg]) };
+  const hasForeignBytes = (foreign && has(foreign.legs, leg)) || undefined;
+  return { intact: listed, damage: storedDamage(damage[leg]), hasForeignBytes };
 }
 
 function newRecord(
@@ -298,6 +300,7 @@ export function applyState(stateFile: StateFile, state: PersistentState): StateF
     legs,
     logTrusted,
     ...optional,
+    foreign: state.foreign && { ranges: state.foreign.ranges },
     isIncomplete: state.isIncomplete,
     unjournaled: state.isJournalVoid && [{ offset: 0, length: stateFile.sizeBytes }],
   };

@@ -99,8 +99,8 @@ export interface LegSyncState {
   /** The online legs that have missed no write, and so may take over. Absent: the same as `inSync`. */
   readonly current?: readonly LegIndex[] | undefined;
   /**
-   * The primary works, and a leg that is not in sync may have a stranger's bytes in free space. A restart
-   * would show them (free-space/foreign-bytes.ts), so such a leg takes over only at `leg fail`.
+   * The primary works, and a leg that is not in sync may have a stranger's bytes in free space. An
+   * import would show them (free-space/foreign-bytes.ts), so such a leg takes over only at `leg fail`.
    */
   readonly keepsPrimary?: boolean | undefined;
 }

@@ -5,8 +5,8 @@
  *                                        └─▶ queued for a trim (trim-path.ts)
  *
  * An unconfirmed leg gets all writes and may take over, so recovery needs to copy only the regions with
- * data before there are two copies. The regions stay marked until it has made them equal, too. No map
- * of free space is stored. DECISIONS.md has the reasons. foreign-bytes.ts hides what the leg had there before.
+ * data before there are two copies. The regions stay marked until it has made them equal, too.
+ * DECISIONS.md has the reasons. foreign-bytes.ts hides what the leg had there before.
  */
 
 import {
@@ -21,11 +21,24 @@ import type { RegionIndex } from '../../core/units.ts';
 import type { FreeInput } from '../input.ts';
 import { has, intersection, type LegMask, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { MirrorState } from '../mirror-state.ts';
+import type { StateWriter } from '../state-writer.ts';
+import type { FlushPath } from '../write/flush-path.ts';
 import type { TrimPath } from './trim-path.ts';
+
+const LIST_EVERY_MS = 1000;
+
+interface Parts {
+  readonly trims: TrimPath;
+  readonly flushes: FlushPath;
+  readonly stateWriter: StateWriter;
+}
 
 export class FreeSpace {
   readonly #state: MirrorState;
   readonly #trims: TrimPath;
+  readonly #flushes: FlushPath;
+  readonly #stateWriter: StateWriter;
+  #nextListAt = 0;
   /** The part of the mirror in which a leg may keep its old content for a while. */
   readonly #inner: ByteRange;
   /** The whole regions and the pages of checksums of a discard are multiples of this size. */
@@ -34,10 +47,12 @@ export class FreeSpace {
   #tail: ByteRange | null = null;
 
   /** `marginBytes`: see `EngineTuning.freeMarginBytes`. */
-  constructor(state: MirrorState, trims: TrimPath, marginBytes: number) {
+  constructor(state: MirrorState, { trims, flushes, stateWriter }: Parts, marginBytes: number) {
     const { geometry, sums } = state;
     this.#state = state;
     this.#trims = trims;
+    this.#flushes = flushes;
+    this.#stateWriter = stateWriter;
     this.#inner = between(marginBytes, Math.max(marginBytes, geometry.sizeBytes - marginBytes));
     this.#unitBytes = Math.max(geometry.regionBytes, sums?.layout.pageBytes ?? 0);
   }
@@ -61,7 +76,30 @@ export class FreeSpace {
   /** Runs in each step. While the last leg is away, another program may write to its free space. */
   followPrimary(): void {
     const { trust, syncMap, legs } = this.#state;
-    if (!has(syncMap.onlineLegs, legs.primary)) trust.foreignBytes.forgetExposed();
+    if (trust.foreignBytes.exposedCount === 0 || has(syncMap.onlineLegs, legs.primary)) return;
+    trust.foreignBytes.forgetExposed();
+    this.#stateWriter.writeSoon();
+  }
+
+  /** Keeps the stored list of foreign bytes up to date. */
+  tick(): void {
+    const { trust, now, isReadOnly } = this.#state;
+    if (now < this.#nextListAt || isReadOnly) return;
+    this.#nextListAt = now + LIST_EVERY_MS;
+    if (trust.foreignBytes.list.followStreams()) this.#stateWriter.writeSoon();
+    const unlist = trust.foreignBytes.takeGone();
+    if (unlist === null) return;
+    this.#flushes.flush((outcome) => {
+      unlist(outcome === 'ok');
+      this.#stateWriter.writeSoon();
+    });
+  }
+
+  /** The legs are flushed, and no client writes any more. */
+  finish(): void {
+    const { foreignBytes } = this.#state.trust;
+    foreignBytes.list.restore();
+    foreignBytes.takeGone()?.(true);
   }
 
   /** A later client must not complete the discard of an earlier one, whose bytes it may have read and kept. */

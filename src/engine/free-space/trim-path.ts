@@ -94,7 +94,7 @@ export class TrimPath {
     this.#inFlight = range;
     this.#speed.recordStart(range.length, now);
     this.#writes.trim(byteOffset(range.offset), byteCount(range.length), (isDone) => {
-      if (isDone) trust.foreignBytes.remove(range);
+      if (isDone) trust.foreignBytes.removeZeroed(range);
       else this.#hasFailed ||= trust.foreignBytes.exposedIn(range).length > 0;
       this.#inFlight = null;
       this.#speed.recordIdle(this.#state.now);
@@ -103,8 +103,8 @@ export class TrimPath {
 
   /** Copies come first. A primary that has errors is spared, and no write must wait for the administrator. */
   get #mayZeroExposed(): boolean {
-    const { syncMap, legs, members } = this.#state;
-    if (this.#hasFailed || members.undecidedLegs !== NO_LEGS) return false;
+    const { syncMap, legs, members, isReadOnly } = this.#state;
+    if (isReadOnly || this.#hasFailed || members.undecidedLegs !== NO_LEGS) return false;
     const working = legs.withoutErrors(syncMap.targetLegs);
     return has(working, legs.primary) && intersection(syncMap.legsBehind, working) === NO_LEGS;
   }

@@ -62,6 +62,8 @@ export class RecheckPath {
 
   /** The next region to lock, or null. One that is locked or lacks a leg is left to a later round. */
   takeNext(): RegionIndex | null {
+    const { rewritten } = this.#state.trust;
+    if (this.#round.length === 0 && rewritten.takeUrgency()) this.#round = [...rewritten.regions];
     while (this.#round.length > 0) {
       const { trust, regionHash, now } = this.#state;
       const region = this.#round.pop() as RegionIndex;

@@ -22,6 +22,7 @@ export class RewrittenMismatches {
   readonly #regions = new Set<RegionIndex>();
   /** For each region: the number of one block in which the legs differ, counted from 1. 0: none is known. */
   #differingBlocks: Uint32Array | null = null;
+  #isUrgent = false;
 
   constructor(geometry: RegionGeometry, mismatches: Mismatches, conditions: Conditions) {
     this.#geometry = geometry;
@@ -40,6 +41,17 @@ export class RewrittenMismatches {
     const length = this.#conditions.blockBytes;
     const offset = this.#geometry.startOf(region) + (block - 1) * length;
     if (block === 0 || overlaps([{ offset, length }], range)) this.#regions.add(region);
+  }
+
+  /** A write has ended the damage that explained a mismatch. Until the comparison, nothing says which leg is right. */
+  hurry(): void {
+    this.#isUrgent = this.#regions.size > 0;
+  }
+
+  takeUrgency(): boolean {
+    const isUrgent = this.#isUrgent;
+    this.#isUrgent = false;
+    return isUrgent;
   }
 
   /** A comparison has found that the legs differ in the block with the byte `offset`. */

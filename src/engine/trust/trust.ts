@@ -77,8 +77,8 @@ export interface TrustStart {
   readonly votesBelow: number;
   /** See `Trust.differsInFreeSpace`. */
   readonly differsInFreeSpace: boolean;
-  /** Those of the engine of the previous table. */
-  readonly foreignBytes?: ForeignBytes;
+  /** Those of the engine of the previous table, or of the state file. */
+  readonly foreignBytes?: ForeignBytes | undefined;
   /** See `Trust.isIncomplete`. */
   readonly isIncomplete: boolean;
   /** A resize has added the bytes from here on, and no crash has followed. What legs have there is no version. */
@@ -143,10 +143,12 @@ export class Trust {
     this.#unsettled = start.unsettled;
     this.rewritten = new RewrittenMismatches(geometry, this.#mismatches, conditions);
     this.unflushedBlocks = new UnflushedBlocks(conditions.blockBytes);
-    this.foreignBytes = new ForeignBytes(geometry);
+    this.foreignBytes = new ForeignBytes(geometry, start.foreignBytes?.list);
     const isUnconfirmed = (region: RegionIndex): boolean =>
       syncMap.unconfirmedLegs(region) !== NO_LEGS;
     if (start.foreignBytes) this.foreignBytes.continueFrom(start.foreignBytes, isUnconfirmed);
+    const holders = this.foreignBytes.exposedCount > 0 ? syncMap.allLegs : syncMap.incompleteLegs;
+    this.foreignBytes.list.continueWith(geometry.sizeBytes, holders);
     this.#intact = conditions.knowsMissedWrites ? null : new IntactRanges(geometry, syncMap);
     this.#oldCaches = start.oldCaches;
     this.#absentLegs = start.absentLegs;
@@ -247,7 +249,8 @@ export class Trust {
     const differsInFreeSpace = this.#differsInFreeSpace || undefined;
     const damage = this.#damage.records;
     const isIncomplete = this.#isIncomplete || undefined;
-    return { missing: this.staleLegs, damage, intact, hints, differsInFreeSpace, isIncomplete };
+    const [missing, foreign] = [this.staleLegs, this.foreignBytes.list.stored];
+    return { missing, damage, intact, hints, differsInFreeSpace, foreign, isIncomplete };
   }
 
   /**
@@ -372,7 +375,7 @@ export class Trust {
     if (legs === NO_LEGS) return;
     this.#apply(region, legs, 'isDiscarded');
     this.#differsInFreeSpace = true;
-    this.foreignBytes.add(region);
+    this.foreignBytes.add(region, legs);
     // As after a copy, the leg must answer a flush before it counts.
     this.expectFlush(legs);
   }
@@ -391,6 +394,8 @@ export class Trust {
       this.#apply(first, others, 'isTakenOver', count);
       for (const region of this.#mismatches.within(first, end)) this.#mismatches.follow(region);
     }
+    // Recovery may copy exposed bytes to the others.
+    if (this.foreignBytes.exposedCount > 0) this.foreignBytes.list.addLegs(others);
     invariant(!has(this.#map.incompleteLegs, leg), 'a new primary is in sync in every region');
     const absent = union(this.#absentLegs, without(others, this.#map.onlineLegs));
     this.#absentLegs = NO_LEGS;

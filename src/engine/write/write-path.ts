@@ -283,7 +283,10 @@ export class WritePath {
       this.#state.badBytes.forgetLost(piece);
       this.#forgetDamage(piece);
       this.#state.trust.endGrades(piece);
-      this.#stateWriter.whenDamageWritten((isOk) => this.#end(piece, isOk ? 'ok' : 'failed'));
+      this.#stateWriter.whenDamageWritten((isOk) => {
+        this.#end(piece, isOk ? 'ok' : 'failed');
+        this.#state.trust.rewritten.hurry();
+      });
     });
   }
 
@@ -472,7 +475,7 @@ export class WritePath {
     const { request } = piece;
     if (outcome !== 'ok' && request.outcome !== 'failed') request.outcome = outcome;
     request.piecesLeft -= 1;
-    if (request.piecesLeft === 0) this.#answer(request);
+    if (request.piecesLeft === 0) this.#answerUnlisted(request);
     else request.isDegraded ||= this.#hasLegBehind(piece);
     const followers = this.#order.leave(piece);
     if (followers.length > 0) this.#startFollowers(followers);
@@ -487,6 +490,19 @@ export class WritePath {
     if (isStarting) return;
     while (stack.length > 0) this.#afterOrder(stack.pop() as WritePiece);
     this.#toStart = null;
+  }
+
+  /** After a crash, bytes that the state file lists as foreign would read as zeroes. */
+  #answerUnlisted(request: WriteRequest): void {
+    const isOfClient = request.ended === null;
+    if (!isOfClient || !this.#state.trust.foreignBytes.list.isRecorded(request.input)) {
+      this.#answer(request);
+      return;
+    }
+    this.#stateWriter.whenDamageWritten((isDurable) => {
+      if (isDurable) this.#answer(request);
+      else this.#reply(request, 'failed');
+    });
   }
 
   /** Before a degraded write is acknowledged, the state file must name the legs that are behind. */

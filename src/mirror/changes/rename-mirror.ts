@@ -17,7 +17,7 @@ import { attempt, MirrorError } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { readCheckFile } from '../../state-dir/check-file.ts';
-import { readClients } from '../../state-dir/clients-file.ts';
+import { clientsPath, readClients } from '../../state-dir/clients-file.ts';
 import { findRenamed, readDefinition } from '../../state-dir/definition-file.ts';
 import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
 import type { MirrorRecord } from '../../state-dir/mirror-record.ts';
@@ -67,7 +67,7 @@ export async function renameMirror(
 export function refuseClients(paths: StatePaths, name: string): void {
   if (readClients(paths, name) === null) return;
   const message = `clients may still wait for ${name}`;
-  const hint = `stop them; if they ran on other hosts, then: rm ${quoted(filePath(paths, name, 'clients'))}`;
+  const hint = `stop them; if they ran on other hosts, then: rm ${quoted(clientsPath(paths, name))}`;
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 

@@ -26,6 +26,7 @@ import { isNoSpace } from '../../io/syscalls/io-error.ts';
 import { every, sleep } from '../../io/timers.ts';
 import type { LegFacts } from '../../legs/leg.ts';
 import type { SumsStart } from '../../legs/sums-io.ts';
+import type { CheckReport } from '../../schema/check-report.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
@@ -186,9 +187,9 @@ export class ActiveFileStore implements ActiveStore {
     return this.#files.begin(state);
   }
 
-  async writeState(state: PersistentState): Promise<boolean> {
+  async writeState(state: PersistentState, findCheck?: () => CheckReport | null): Promise<boolean> {
     if (this.isReadOnly) this.#recordDamage(state);
-    const isWritten = await this.#files.writeState(state);
+    const isWritten = await this.#files.writeState(state, findCheck);
     this.#reportWriteError();
     return isWritten;
   }

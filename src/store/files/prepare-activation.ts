@@ -73,6 +73,7 @@ import { degradedError } from '../refuse-degraded.ts';
 import { ActiveFileStore } from './active-file-store.ts';
 import { findNeededLegs, withAwaitedLegs } from './awaited-legs.ts';
 import { CHANGES_FILE } from './changes-file.ts';
+import { withoutOutdatedList } from './foreign-evidence.ts';
 import { KeptFile } from './kept-file.ts';
 import { KeptSums } from './kept-sums.ts';
 import {
@@ -432,7 +433,8 @@ async function completeInput(
   const { definition } = stored;
   const found = withServedUses(paths, definition, await recognizeOpenLegs(definition, available));
   if (stored.stateFile !== null) refuseNewExchange(definition, stored.stateFile, found);
-  const stateFile = stored.stateFile && recordLostData(stored.stateFile, found);
+  const known = stored.stateFile && withoutOutdatedList(definition, stored.stateFile, found);
+  const stateFile = known && recordLostData(known, found);
   if (mayWrite && stateFile !== null && stateFile !== stored.stateFile) {
     writeStateFile(paths, definition, stateFile);
   }

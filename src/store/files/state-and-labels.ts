@@ -26,6 +26,7 @@ import { identifyLog } from '../../legs/identity/lost-log.ts';
 import type { HeldLeg } from '../../legs/leg.ts';
 import { heldLeg } from '../../legs/local-or-remote.ts';
 import { recordLocalUse } from '../../legs/server/served-records.ts';
+import type { CheckReport } from '../../schema/check-report.ts';
 import { isHeldEverywhere } from '../../schema/damage-record.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import type { LegLabel } from '../../schema/leg-label.ts';
@@ -33,6 +34,7 @@ import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { formatProtections, VOID_JOURNAL } from '../../schema/settings/protections.ts';
 import { flushedHead, withHead } from '../../schema/stamp-notes.ts';
+import { withCheck } from '../../state-dir/check-file.ts';
 import { thawed } from '../../state-dir/frozen-directory.ts';
 import { TroubleFile } from '../../state-dir/health-file.ts';
 import { withLegs, withState } from '../../state-dir/mirror-record.ts';
@@ -40,6 +42,7 @@ import type { StatePaths } from '../../state-dir/paths.ts';
 import { commitRecord } from '../../state-dir/record-file.ts';
 import { withStateOf } from '../../state-dir/state-file.ts';
 import { withDepartures } from './awaited-legs.ts';
+import { withHeadHash } from './foreign-evidence.ts';
 import type { KeptFile } from './kept-file.ts';
 import type { KeptSums } from './kept-sums.ts';
 import { labelLeg, ownsEndOfDisk, withinLimit } from './label-leg.ts';
@@ -63,6 +66,8 @@ export class StateAndLabels {
   findProtections: () => readonly string[] = () => [];
   findCarried: () => LegLabel['settings'] = () => undefined;
   #hasVoidLabels = false;
+  /** For the next commit, which follows at once. */
+  #check: CheckReport | null = null;
   #lastWrites: Promise<void> = Promise.resolve();
   /** The legs whose use is recorded. They stay locked, so no server can end that record. */
   readonly #recordedUses = new WeakSet<OpenDevice>();
@@ -136,13 +141,14 @@ export class StateAndLabels {
   }
 
   /** False if the state could not be written; then the engine must not acknowledge the write. */
-  async writeState(state: PersistentState): Promise<boolean> {
+  async writeState(state: PersistentState, findCheck?: () => CheckReport | null): Promise<boolean> {
     if (this.isReadOnly) return true;
     const { definition } = this.table;
     const isHeld = (leg: number): boolean =>
       isHeldEverywhere(this.stateFile.legs[leg]?.damage, definition.sizeBytes);
     const held = [...this.stateFile.legs.keys()].filter(isHeld);
     const save = () => {
+      this.#check = findCheck?.() ?? null;
       const next = applyState(this.stateFile, state);
       return saveStateFile(definition, withDepartures(this.stateFile, next, this.table.missing));
     };
@@ -191,7 +197,7 @@ export class StateAndLabels {
     const stamps = await Promise.all(definition.legs.map((_, leg) => this.findStamp(leg, online)));
     this.sums.close();
     this.changes.close();
-    await this.carryOut(() => endSession(this.stateFile, stamps, logHash));
+    await this.carryOut(() => endSession(withHeadHash(this.stateFile, online), stamps, logHash));
   }
 
   /**
@@ -266,11 +272,13 @@ export class StateAndLabels {
     const hasSums = (this.sums.isInUse && !this.sums.isGivenUp) || undefined;
     const stored = { ...stateFile, logTrusted, hasSums };
     const present = this.table.definition;
-    commitRecord(this.paths, present, (before) =>
-      definition === null
-        ? withStateOf(before, present, stored)
-        : withState(before, definition, stored),
-    );
+    const check = this.#check;
+    this.#check = null;
+    commitRecord(this.paths, present, (before) => {
+      if (definition !== null) return withState(before, definition, stored);
+      const next = withStateOf(before, present, stored);
+      return check === null ? next : withCheck(next, present, check);
+    });
     this.stateFile = stateFile;
   }
 

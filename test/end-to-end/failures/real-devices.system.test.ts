@@ -28,7 +28,7 @@ import {
   testUnless,
 } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
-import { storedState } from '../../stored-record.ts';
+import { blockRecord, splitRecord, storedRecord, storedState } from '../../stored-record.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import {
   byteAt,
@@ -119,67 +119,85 @@ describe('a file system that is full', () => {
     await mirror.inSync();
   });
 
-  testUnless(noMounts)(
-    'under the state file: a write that a leg missed is not acknowledged',
-    async () => {
-      const small = smallFileSystem(256 * KIB);
-      const directory = scratchDirectory();
-      const legs = [0, 1].map((leg) => makeFile(path.join(directory, `${leg}.img`), SIZE, 'zero'));
-      const mirror = new ScratchMirror(directory, legs, path.join(small, 'state'));
-      // Checksums would give up their space for the state file.
-      await mirror.do(
-        'create',
-        'm',
-        ...legs,
-        '--region-size',
-        '512k',
-        '--nosync',
-        '--no-checksums',
-      );
-      await mirror.activate('--inject', '1:write:eio');
-      const client = await mirror.connect();
-      await mirror.do('recovery', 'pause', 'm');
-      await fillFileSystem(small);
-      expect(await failure(client.write(3 * REGION, block(1)))).not.toBe('no failure');
-      const { attention, health } = await mirror.status();
-      expect([health, attention.status]).toEqual([
-        'degraded',
-        expect.stringMatching(/m\.state\.json: no space left on device \(ENOSPC\); writes/),
-      ]);
-      expect(attention.action).toContain(`free space on the file system of ${mirror.stateDir}`);
-      expect(await mirror.do('events', 'm', '--json')).toMatch(
-        /"event":"state-failed".*"error":"ENOSPC"/,
-      );
-      rmSync(path.join(small, 'filler'));
-      expect((await mirror.status()).attention.status).not.toContain('ENOSPC');
-      expect(await mirror.do('events', 'm')).toContain('state file: writable again');
-      await client.write(3 * REGION, block(2));
-      const stateFile = storedState(fs, mirror.stateDir);
-      expect(stateFile).toMatchObject({
-        primary: 0,
-        legs: [{ missesSince: null }, { missesSince: 1 }],
-      });
-      expect([await mirror.dm(), mirror.logBits(1)]).toEqual(['7/8 AD A', 'f7']);
-      client.close();
-    },
-  );
-
-  testUnless(noMounts)('under the state file: a deactivation reports that it is done', async () => {
-    const small = smallFileSystem(256 * KIB);
+  async function onSmallDisk(): Promise<{ mirror: ScratchMirror; small: string }> {
+    const small = smallFileSystem(512 * KIB);
     const directory = scratchDirectory();
     const legs = [0, 1].map((leg) => makeFile(path.join(directory, `${leg}.img`), SIZE, 'zero'));
     const mirror = new ScratchMirror(directory, legs, path.join(small, 'state'));
-    // Checksums would make room.
     await mirror.do('create', 'm', ...legs, '--region-size=512k', '--nosync', '--no-checksums');
-    // Without a client, because the daemon would free space when it removes the record of that.
     await mirror.activate();
-    await fillFileSystem(small);
-    expect(await mirror.run('deactivate', 'm')).toMatchObject({
-      exitCode: 74,
-      stderr: expect.stringMatching(
-        /^mirrorctl: m is deactivated, but cannot write .*ENOSPC.*; free space .* before the next activation$/,
-      ),
-    });
+    await mirror.do('deactivate', 'm');
+    return { mirror, small };
+  }
+
+  testUnless(noMounts)(
+    'under the record: a missed write and a mismatch are not forgotten',
+    async () => {
+      const { mirror, small } = await onSmallDisk();
+      await fillFileSystem(small);
+      await mirror.activate('--inject', '1:write:eio');
+      await fillFileSystem(small);
+      writeFileSync(mirror.legs[1] ?? '', 'x', { flag: 'r+' });
+      await mirror.run('check', 'm');
+      const client = await mirror.connect();
+      await mirror.do('recovery', 'pause', 'm');
+      await client.write(3 * REGION, block(1));
+      client.close();
+      await mirror.kill();
+      expect(storedRecord(fs, mirror.stateDir)).toMatchObject({
+        state: { primary: 0, legs: [{ missesSince: null }, { missesSince: 2 }] },
+        check: { differing: [0, 1] },
+      });
+      await fillFileSystem(small);
+      await mirror.activate();
+      await expect.poll(() => mirror.logBits(1), WAIT_LIMIT).toBe('ff');
+      await mirror.do('deactivate', 'm');
+      expect(await mirror.status()).toMatchObject({ mismatchedRegions: 1 });
+    },
+  );
+
+  testUnless(noMounts)(
+    'under the files of 0.9.0: the history makes room for the record',
+    async () => {
+      const { mirror, small } = await onSmallDisk();
+      splitRecord(fs, mirror.stateDir);
+      await fillFileSystem(small);
+      await mirror.activate();
+      expect(storedState(fs, mirror.stateDir)).toMatchObject({ session: 2, open: true });
+    },
+  );
+});
+
+test('a write that a leg has missed is not acknowledged while the record cannot be written', async () => {
+  const mirror = await ScratchMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  await mirror.activate('--inject', '1:write:eio');
+  const client = await mirror.connect();
+  await mirror.do('recovery', 'pause', 'm');
+  const unblock = blockRecord(fs, mirror.stateDir);
+  expect(await failure(client.write(3 * REGION, block(1)))).not.toBe('no failure');
+  const { attention, health } = await mirror.status();
+  expect([health, attention.status]).toEqual([
+    'degraded',
+    expect.stringMatching(/m\.state\.json: .*\(EISDIR\); writes/),
+  ]);
+  expect(await mirror.do('events', 'm', '--json')).toMatch(
+    /"event":"state-failed".*"error":"EISDIR"/,
+  );
+  unblock();
+  expect((await mirror.status()).attention.status).not.toContain('EISDIR');
+  expect(await mirror.do('events', 'm')).toContain('state file: writable again');
+  await client.write(3 * REGION, block(2));
+  expect(storedState(fs, mirror.stateDir)).toMatchObject({
+    primary: 0,
+    legs: [{ missesSince: null }, { missesSince: 1 }],
+  });
+  client.close();
+  blockRecord(fs, mirror.stateDir);
+  expect(await mirror.run('deactivate', 'm')).toMatchObject({
+    exitCode: 74,
+    stderr: expect.stringMatching(
+      /m is deactivated, but cannot write .* before the next activation$/,
+    ),
   });
 });
 

@@ -1,6 +1,7 @@
 /** A leg has all data long before recovery has made the free space equal. */
 import { randomBytes } from 'node:crypto';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { storedState } from '../../../stored-record.ts';
 import { Inbox } from '../support/hooks.ts';
 import { type ModelDisk, reboot } from '../support/model-disk.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
@@ -287,6 +288,45 @@ test.each(['leg remove m 0 --yes', 'leg set m 1 --primary'])(
     expect((await mirror.read()).equals(content)).toBe(true);
   },
 );
+
+describe('if the primary is missing after a restart', () => {
+  /** What reads must return: zeroes where the filling disk still has its own content. */
+  function withoutForeignBytes({ disks: [primary, filling] }: UsedMirror): Buffer {
+    const [expected, own] = [Buffer.from(contentOf(primary)), contentOf(filling)];
+    for (let at = 0; at < SIZE_BYTES; at += 512) {
+      const sector = expected.subarray(at, at + 512);
+      if (!sector.equals(own.subarray(at, at + 512))) sector.fill(0);
+    }
+    expect(expected.equals(contentOf(primary))).toBe(false);
+    return expected;
+  }
+
+  test.each([
+    ['a deactivation', '--no-checksums'],
+    ['a deactivation', '--checksums'],
+    ['a crash', '--checksums'],
+  ])(
+    'free space reads as zeroes after %s with %s, and a write into it is kept',
+    async (end, flag) => {
+      const mirror = await formatted([flag]);
+      await mirror.do('recovery', 'pause', 'm');
+      const client = await mirror.connect();
+      await client.write(FAR + 2 * BLOCK + 512, randomBytes(512));
+      await client.flush().finally(() => client.close());
+      await (end === 'a crash' ? mirror.kill() : mirror.do('deactivate', 'm'));
+      const expected = withoutForeignBytes(mirror);
+      await mirror.disks[0].unplug();
+      await mirror.activate('--read-only');
+      expect((await mirror.read()).equals(expected), 'read-only').toBe(true);
+      await mirror.do('deactivate', 'm');
+      await mirror.activate('--read-write');
+      expect((await mirror.read()).equals(expected), 'reads').toBe(true);
+      await mirror.do('recovery', 'throttle', 'm', '100%');
+      await until('zeroes on the disk', () => contentOf(mirror.disks[1]).equals(expected));
+      await poll(() => storedState(fs, mirror.stateDir).foreign).toBeUndefined();
+    },
+  );
+});
 
 test('an inactive mirror keeps its primary during the fill, too', async () => {
   const mirror = await formatted();

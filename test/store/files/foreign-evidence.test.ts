@@ -1,0 +1,19 @@
+import fs from 'node:fs';
+import path from 'node:path';
+import { expect, test } from 'vitest';
+import { withHeadHash, withoutOutdatedList } from '../../../src/store/files/foreign-evidence.ts';
+import { scratchDirectory } from '../../scratch-directory.ts';
+import { HOME, stateFileOf } from '../../state-dir/example-definition.ts';
+
+test.each([0, 1])('free space is not zeroed after leg %i was mounted in another boot', (leg) => {
+  const directory = scratchDirectory();
+  const legs = ['a', 'b'].map((name) => ({ path: path.join(directory, name), offsetBytes: 0 }));
+  for (const one of legs) fs.writeFileSync(one.path, Buffer.alloc(2 ** 21, 1));
+  const definition = { ...HOME, legs };
+  const foreign = { ranges: [{ offset: 2 ** 24, length: 4096 }] };
+  const stored = withHeadHash(stateFileOf(definition, { foreign }), [0, 1]);
+  const found = legs.map(() => ({ stamp: null }));
+  expect(withoutOutdatedList(definition, stored, found).foreign).toMatchObject(foreign);
+  fs.writeFileSync(legs[leg].path, 'mounted', { flag: 'r+' });
+  expect(withoutOutdatedList(definition, stored, found).foreign).toBeUndefined();
+});
