@@ -8,7 +8,7 @@
  * out of date after a crash or on a full disk, so its content counts only if there is no record.
  */
 
-import { existsSync } from 'node:fs';
+import { closeSync, existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { joinRanges, largestRanges } from '../core/byte-ranges.ts';
 import { attempt, type MirrorError, type Result, tryOrNull } from '../core/errors.ts';
@@ -29,7 +29,7 @@ import { filePath, makeDirectory, type StatePaths } from './paths.ts';
 import { readSeparateCheck, readSeparateState } from './separate-files.ts';
 import { readSlots, writeSlots } from './slot-file.ts';
 import { stateFileReader } from './state-reader.ts';
-import { removeFile, removeQuietly, replaceFile, whileLocked } from './write-file.ts';
+import { openOutput, removeFile, removeQuietly, replaceFile, whileLocked } from './write-file.ts';
 
 /** Each part is checked when it is asked for, and throws a `FileError` if it is unreadable. */
 export interface StoredRecord {
@@ -176,7 +176,7 @@ function announceLegs(...definitions: MirrorDefinition[]): void {
   announceDisks(definitions.flatMap(({ legs }) => legs.map(({ path }) => path)));
 }
 
-/** On a full disk, first the details give way, and then the history of the log. */
+/** On a full disk, first the details give way, and then the files that nothing depends on. */
 function writeRecord(paths: StatePaths, record: MirrorRecord): void {
   makeDirectory(paths.stateDir);
   const written = attempt(() => writeWhole(paths, record));
@@ -189,7 +189,11 @@ function writeRecord(paths: StatePaths, record: MirrorRecord): void {
     check: check && withoutDetails(check),
   };
   if (attempt(() => writeWhole(paths, brief)).ok) return;
-  removeFile(filePath(paths, record.definition.name, 'history'));
+  const { name } = record.definition;
+  removeFile(filePath(paths, name, 'history'));
+  // These are only emptied, because the daemon has them open.
+  for (const kind of ['messages', 'activationLock'] as const)
+    attempt(() => closeSync(openOutput(filePath(paths, name, kind), true)));
   writeWhole(paths, brief);
 }
 

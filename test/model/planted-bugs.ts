@@ -51,8 +51,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     history: 'without checksums, recovery saves the right version that loses against rot',
     check: 'saved',
   },
-  'the checksums do not make room for the state file': {
-    patches: [{ text: '!this.sums.giveUp()', by: 'true' }],
+  'the record needs a free block': {
+    patches: [{ text: 'needed <= before.slotBytes', by: 'false' }],
     history: 'a leg can fail while the state directory is full',
     check: 'no service',
   },

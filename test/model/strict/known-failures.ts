@@ -40,12 +40,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     history: 'remote; corrupt b 5k+512; write 4608+8704; lose-system-disk; mend',
   },
   {
-    kind: 'no owner: not active (full system disk)',
-    fault: 'A healthy mirror does not start while the system disk is full.',
-    seed: 194,
-    history: 'local; fill host1 0; stop; wait',
-  },
-  {
     kind: 'read: corruption (live system)',
     fault: 'Once a start from a live system has cost the checksums, corrupt data is served.',
     seed: 913,
@@ -78,12 +72,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     history: 'etcd; lose-system-disk; corrupt all 33280+512; audit',
   },
   {
-    kind: 'refused: activate exits with 74 for copy-planned',
-    fault: 'With a full system disk, status advises an activation that fails.',
-    seed: 1216,
-    history: 'local; commit 32k+4k; fill host1 0; kill-daemon; boot; advice',
-  },
-  {
     kind: 'refused: check --repair --from --regions exits with 75 for leg-damaged (etcd)',
     fault: 'Status advises a repair from the good leg, which is refused because that leg is stale.',
     seed: 2819,
@@ -112,45 +100,11 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'remote; kill-daemon; write-directly a 8k+4k; name a source; kill-daemon; boot; backup',
   },
   {
-    kind: 'service: flush error (full system disk, remote)',
-    fault: 'With a full system disk, a flush fails while a leg is out, although another one works.',
-    seed: 231,
-    history: 'remote; corrupt a 17920+512; power-cut host2; fill host1 0; commit 8704+9728',
-  },
-  {
-    kind: 'service: write error (full system disk)',
-    fault:
-      'With a full system disk, a write fails when a leg drops out, although another one works.',
-    seed: 107,
-    history: 'local3; fill host1 0; unplug c; commit 45k+512',
-  },
-  {
-    kind: 'service: write error (full system disk, remote)',
-    fault:
-      'With a full system disk, a write fails when a leg drops out, although another one works.',
-    seed: 932,
-    history: 'remote; kill-server b; fill host1 0; write 16k+4k',
-  },
-  {
     kind: 'status: safe with corruption (lost system disk, etcd)',
     fault:
       'Once the checksums are lost with the system disk, corruption is copied to another leg and called safe.',
     seed: 3125,
     history: 'etcd; commit 28k+4k; lose-system-disk; boot; corrupt a 17k+512; stop',
-  },
-  {
-    kind: 'read: corruption (full system disk)',
-    fault: 'Once a full system disk has cost the checksums, corrupt data is served.',
-    seed: 397,
-    history: 'local; corrupt a 17k+512; fill host1 0; stop; free; boot; read 0+48k',
-  },
-  {
-    kind: 'service: doubtful backup (crash and missing leg)',
-    fault:
-      'A mismatch that a write has just ended outlasts a crash, so a backup calls right data doubtful.',
-    seed: 357,
-    history:
-      'local; corrupt a 1k+512; kill-daemon; boot; commit 0+4k; kill-daemon; unplug b; boot; backup',
   },
   {
     kind: 'read: lost write (crash and missing leg)',

@@ -80,6 +80,18 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'remote; corrupt b 6656+512; power-cut all; failover; advice',
   'status: safe with corruption of all legs (missing leg)':
     'local; corrupt all 35328+512; unplug b; write 28k+4k; advice',
+  'no owner: not active (full system disk)': 'local; fill host1 0; stop; wait',
+  'refused: activate exits with 74 for copy-planned':
+    'local; commit 32k+4k; fill host1 0; kill-daemon; boot; advice',
+  'service: flush error (full system disk, remote)':
+    'remote; corrupt a 17920+512; power-cut host2; fill host1 0; commit 8704+9728',
+  'service: write error (full system disk)': 'local3; fill host1 0; unplug c; commit 45k+512',
+  'service: write error (full system disk, remote)':
+    'remote; kill-server b; fill host1 0; write 16k+4k',
+  'read: corruption (full system disk)':
+    'local; corrupt a 17k+512; fill host1 0; stop; free; boot; read 0+48k',
+  'service: doubtful backup (crash and missing leg)':
+    'local; corrupt a 1k+512; kill-daemon; boot; commit 0+4k; kill-daemon; unplug b; boot; backup',
   'status: safe with direct write (crash)':
     'local; commit 8k+4k; kill-daemon; write-directly a 8k+4k; advice',
   'status: safe with direct write (crash, etcd)':
