@@ -278,7 +278,7 @@ test('every file starts with a comment that says what it does', () => {
 
 test('only code that has an answer of last-copy.ts erases labels or discards records', () => {
   const erases =
-    /(?<!function )\b(eraseLabels|removeSideFile|shrinkSums|recordPaths|createStateFile|writeSettings)\(/;
+    /(?<!function )\b(eraseLabels|removeSideFile|removeSums|shrinkSums|recordPaths|createStateFile|writeSettings)\(/;
   const hasAnswer = /\b(findLastCopies|PlannedChange|PreparedRemoval)\b/;
   const unasked = files
     .filter(({ name, lines }) => !name.startsWith(SIMULATOR) && erases.test(lines.join('\n')))
@@ -291,12 +291,11 @@ test('only code that has an answer of last-copy.ts erases labels or discards rec
     // They write the same records again, or move them.
     'mirror/changes/rename-mirror.ts',
     'mirror/convert/convert-mirror.ts',
-    'mirror/create/adopt-sums.ts',
     'mirror/create/update-definition.ts',
     'state-dir/settings-file.ts',
     'store/etcd/convert-shared-log.ts',
     // They follow an activation, a setting or a change that has asked.
-    'store/files/kept-file.ts',
+    'store/files/changes-file.ts',
     'store/files/sums-file.ts',
     // It discards only checkpoints.
     'store/files/touched-legs.ts',

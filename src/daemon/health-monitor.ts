@@ -333,7 +333,8 @@ export class HealthMonitor {
     // This also restores the file.
     file.update({ disks: nameDisks(this.#activeStore.table, file.read().disks) });
     this.alerts.trouble.restore();
-    for (const what of this.cluster.takeNotices()) this.#host.report(what);
+    for (const what of [...this.cluster.takeNotices(), ...this.#lapses.look(status)])
+      this.#host.report(what);
     if (causes === this.#copies.causes) this.#count(status);
     this.#judge(status, false);
     if (!isCalm(status) || this.#rule.isSettling) this.#host.idleness.noteWork();

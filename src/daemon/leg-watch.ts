@@ -138,7 +138,7 @@ export class LegWatch {
     if (!isNews || !sums?.problem || this.#isClosed) return;
     const { path } = device;
     const leg = this.#activeStore.table.devices.indexOf(device);
-    const text = `leg ${path}: its server cannot store checksums: ${sums.problem}`;
+    const text = `leg ${path}: its server cannot keep checksums: ${sums.problem}`;
     this.#host.report(notice('checksums-failed', 'bad', text, { leg, path }));
   }
 

@@ -34,7 +34,6 @@ export class LiveSettings {
   #sharing: Promise<unknown> = Promise.resolve();
   #overrides: readonly SettingPair[];
   readonly #listeners: SettingsListener[] = [];
-  readonly #setListeners: ((key: string) => Promise<void>)[] = [];
 
   /**
    * `overrides`: checked pairs; they also displace stored ones that conflict with them. Throws the errors
@@ -94,11 +93,6 @@ export class LiveSettings {
     this.#listeners.push(listener);
   }
 
-  /** Like `onChange`, and after those listeners, for each key that is set, also to the value that it had. */
-  onSet(listener: (key: string) => Promise<void>): void {
-    this.#setListeners.push(listener);
-  }
-
   /** Reads the file again. `changed`: the keys that were just set, which ends their override. */
   async reload(changed: readonly string[] = []): Promise<void> {
     const live = this.#read().filter((pair) => !needsRestart(pair));
@@ -107,8 +101,6 @@ export class LiveSettings {
       (pair) => needsRestart(pair) || !changed.includes(pair[0]),
     );
     await Promise.all([this.#apply(), this.#sharing]);
-    for (const key of changed)
-      await Promise.all(this.#setListeners.map((listener) => listener(key)));
   }
 
   async #apply(): Promise<void> {

@@ -44,6 +44,7 @@ export interface PersistentState {
   readonly differsInFreeSpace?: true | undefined;
   /** See `Trust.isIncomplete`. */
   readonly isIncomplete?: true | undefined;
+  readonly isOutdated?: true | undefined;
   /** See `Journal.isVoid`. */
   readonly isJournalVoid?: true | undefined;
 }

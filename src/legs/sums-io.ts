@@ -15,7 +15,8 @@ import type { Input } from '../engine/input.ts';
 import type { Backend, Done } from '../io/backend.ts';
 import { crc32, sumsOf } from '../io/block-sums.ts';
 import { FsBackend } from '../io/files/fs-backend.ts';
-import { SparingFileBackend, split } from '../io/files/side-file-backend.ts';
+import { SideFileBackend, split } from '../io/files/side-file-backend.ts';
+import { askForRoom } from '../io/files/space-floor.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
 import { outcomeOf } from '../io/syscalls/io-error.ts';
 import { TimedBackend } from '../io/timed-backend.ts';
@@ -30,6 +31,7 @@ export interface SumsStart {
 }
 
 const FILE = legIndex(0);
+const ROOM_EVERY_MS = 1_000;
 
 /** The file is read like a leg, and written like a log: in parts, and with one flush. */
 export function withTimeLimit(file: Backend, limitMs: number): TimedBackend {
@@ -43,19 +45,36 @@ export class SumsIo {
   /** Symbolic errno of the last operation that has failed. */
   failure: string | null = null;
   readonly #pages: TimedBackend;
-  /** Its space is allocated, so it does not ask for room. */
   readonly #journal: TimedBackend;
+  readonly #device: OpenDevice;
+  /** Infinity while the file system is asked for its free space. */
+  #roomAt = 0;
+  /** Those of the journal when it was last asked. */
+  #roomChanges = -1;
 
   /** `writer`: see `SideFileBackend`. */
   constructor({ device, data }: SumsStart, limitMs: number, writer?: Backend) {
     this.table = new SumTable(data, crc32, device.isWritable);
-    this.#pages = withTimeLimit(new SparingFileBackend(device, writer), limitMs);
+    this.#pages = withTimeLimit(new SideFileBackend(device, writer), limitMs);
     this.#journal = withTimeLimit(writer ?? new FsBackend([], device), limitMs);
+    this.#device = device;
   }
 
   tick(now: number): void {
     this.#pages.tick(now);
     this.#journal.tick(now);
+    this.#followRoom(now);
+  }
+
+  /** An idle mirror asks nothing, unless it waits for room. */
+  #followRoom(now: number): void {
+    if (!this.#device.isWritable || now < this.#roomAt) return;
+    const { file, content } = this.table;
+    if (content.ring.changes === this.#roomChanges && !file.lacksRoom) return;
+    [this.#roomAt, this.#roomChanges] = [Number.POSITIVE_INFINITY, content.ring.changes];
+    askForRoom(this.#device, (roomBytes) => {
+      [file.roomBytes, this.#roomAt] = [roomBytes, now + ROOM_EVERY_MS];
+    });
   }
 
   /** Computes the checksums of the whole blocks of a write. */

@@ -1,6 +1,8 @@
 /** Reads a file of checksums (engine/checksums/sum-layout.ts): that of a mirror, or of a served leg. */
 
+import { type Advice, command, step } from '../core/advice.ts';
 import { type ByteRange, type ByteRanges, endOf, NO_BYTES } from '../core/byte-ranges.ts';
+import { MirrorError } from '../core/errors.ts';
 import { FORMATS } from '../core/format-versions.ts';
 import type { Reader } from '../core/json-reader.ts';
 import { isPossibleJournal } from '../engine/checksums/journal/replay.ts';
@@ -14,18 +16,17 @@ import {
 } from '../engine/checksums/sum-layout.ts';
 import { crc32, SUM_BLOCK_BYTES } from '../io/block-sums.ts';
 import { statOf } from '../io/identity/device-identity.ts';
-import type { LegLabel } from '../schema/leg-label.ts';
 import { type LegSumsHeader, legSumsHeader, sumsHeader } from '../schema/sums-header.ts';
 import { upgradeLegSums } from '../upgrade/leg-sums.ts';
 import { addJournal } from '../upgrade/sums-file.ts';
 import { versioned } from '../upgrade/versioned.ts';
-import { filePath, type StatePaths } from './paths.ts';
-import { areSumsGivenUp } from './settings-file.ts';
+import type { StatePaths } from './paths.ts';
 import { readSideFile } from './side-file.ts';
+import { areSumsElsewhere, sumsPath } from './sums-place.ts';
 
 type PagedSize = Pick<SumLayout, 'sizeBytes' | 'pageBytes'>;
 
-type RegionedSize = Pick<LegLabel, 'sizeBytes' | 'regionSizeBytes'>;
+type RegionedSize = Readonly<Record<'sizeBytes' | 'regionSizeBytes', number>>;
 
 export const layoutOf = ({ sizeBytes, pageBytes }: PagedSize): SumLayout => ({
   sizeBytes,
@@ -36,7 +37,7 @@ export const layoutOf = ({ sizeBytes, pageBytes }: PagedSize): SumLayout => ({
 export const newLayout = ({ sizeBytes, regionSizeBytes }: RegionedSize): SumLayout =>
   layoutOf({ sizeBytes, pageBytes: choosePageBytes(sizeBytes, regionSizeBytes) });
 
-/** The space that the checksums take in the state directory once all blocks have data. */
+/** The space that the checksums take once all blocks have data. */
 export const spaceForSums = (size: RegionedSize): number => fileBytesOf(newLayout(size));
 
 export function isPossibleLayout(layout: SumLayout): boolean {
@@ -45,9 +46,15 @@ export function isPossibleLayout(layout: SumLayout): boolean {
   return sizeBytes > 0 && hasPages && !hasTooManyPages(layout);
 }
 
-/** As `readSideFile`. */
+/** As `readSideFile`. Also throws if the file is on a disk that is missing. */
 export const readSums = (paths: StatePaths, name: string): StoredSums | string =>
-  readSumsWith(paths, name, versioned(FORMATS.checksums, sumsHeader));
+  readSumsWith(paths, name, versioned(FORMATS.checksums, sumsHeader), [
+    step('mount its disk'),
+    step(
+      'if that is lost, to begin new checksums: ',
+      command`mirrorctl set ${name} checksums-dir=none`,
+    ),
+  ]);
 
 /** Likewise. `paths`: see `legPaths`. */
 export const readLegSums = (paths: StatePaths, name: string): StoredSums<LegSumsHeader> | string =>
@@ -62,17 +69,20 @@ function readSumsWith<Header extends TableHeader>(
   paths: StatePaths,
   name: string,
   reader: Reader<Header & { readonly file: string }>,
+  ifMissing: Advice = [],
 ): StoredSums<Header> | string {
-  const file = filePath(paths, name, 'sums');
-  if (areSumsGivenUp(paths, name)) return `${file} is empty`;
+  const file = sumsPath(paths, name);
+  const stat = statOf(file);
+  if (stat === null && areSumsElsewhere(paths, name))
+    throw new MirrorError('REGISTRY_INVALID', `${file} is missing`, { path: file }, ifMissing);
+  if (stat?.isFile() && stat.size === 0n) return `${file} is empty`;
   const stored: StoredSideFile<Header> | string = readSideFile(file, reader);
   if (typeof stored === 'string') return stored;
   const layout = layoutOf(stored.header);
   const { journal } = stored.header;
   if (!isPossibleLayout(layout) || (journal && !isPossibleJournal(journal)))
     return `${file} is damaged`;
-  if ((statOf(file)?.size ?? 0) < endOf(journal ?? directoryRange(layout)))
-    return `${file} was cut short`;
+  if ((stat?.size ?? 0) < endOf(journal ?? directoryRange(layout))) return `${file} was cut short`;
   const readTable = (unjournaled?: ByteRanges): StoredTable =>
     readTableOf(stored.header, stored.read, unjournaled);
   return { ...stored, readTable };

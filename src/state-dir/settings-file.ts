@@ -17,7 +17,6 @@ import { FORMATS } from '../core/format-versions.ts';
 import type { Reader } from '../core/json-reader.ts';
 import { converted, JsonFault, object, optional, recordOf, text } from '../core/json-reader.ts';
 import { quoted } from '../core/printable.ts';
-import { statOf } from '../io/identity/device-identity.ts';
 import type { MirrorDefinition, Policies } from '../schema/definition.ts';
 import { AUTO_MAIL } from '../schema/settings/setting-kinds.ts';
 import { textOf } from '../schema/settings/setting-report.ts';
@@ -157,10 +156,4 @@ export function writeSettings(
 export function wantsChecksums(paths: StatePaths, definition: MirrorDefinition): boolean {
   const settings = attempt(() => readSettings(paths, definition));
   return settings.ok && settings.value.checksums;
-}
-
-/** The file of the checksums was emptied for lack of space (store/files/kept-sums.ts). */
-export function areSumsGivenUp(paths: StatePaths, name: string): boolean {
-  const stat = statOf(filePath(paths, name, 'sums'));
-  return stat?.isFile() === true && stat.size === 0n;
 }

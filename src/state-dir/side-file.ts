@@ -16,7 +16,8 @@ import { SUMS_HEADER_BYTES } from '../engine/checksums/sum-layout.ts';
 import { identityAt, statOf } from '../io/identity/device-identity.ts';
 import { fileIdentity } from '../io/identity/leg-identity.ts';
 import { closeDevices, type OpenDevice, openDevices } from '../io/open/open-device.ts';
-import { withOpenFile, writeAt } from '../io/syscalls/file-calls.ts';
+import { allocateSync, withOpenFile, writeAt } from '../io/syscalls/file-calls.ts';
+import { ioErrorOfErrno, isNoSpace, systemErrorOf } from '../io/syscalls/io-error.ts';
 import type { SideHeader } from '../schema/sums-header.ts';
 import { cannotRead, writing } from './file-errors.ts';
 import { invalidFile } from './json-file.ts';
@@ -80,16 +81,18 @@ export interface SideContent {
   readonly last: ByteRange;
   /** It overwrites something that the present header relies on, so that must go first. */
   readonly voidsHeader?: boolean;
+  /** Allocates what the file needs later. */
+  reserve?(fd: number): void;
 }
 
-/** Makes `content` durable, then the header. `isNew`: what the file had is discarded. */
+/** Makes `content` durable, then the header. `isNew`: what the file had is discarded; an empty one keeps its space. */
 export function writeSideFile<Header extends SideFileHeader>(
   file: string,
   header: Header,
   content?: SideContent,
   isNew = false,
 ): void {
-  if (isNew) replaceFile(file, '');
+  if (isNew && !isEmptyFile(statOf(file))) replaceFile(file, '');
   writing(file, 'write', () =>
     withFile(file, O_RDWR, (fd) => {
       if (content !== undefined) writeContent(fd, content);
@@ -101,7 +104,17 @@ export function writeSideFile<Header extends SideFileHeader>(
   );
 }
 
-function writeContent(fd: number, { parts, last, voidsHeader }: SideContent): void {
+const isEmptyFile = (stat: fs.BigIntStats | null): boolean =>
+  stat?.isFile() === true && stat.size === 0n;
+
+function writeContent(fd: number, { parts, last, voidsHeader, reserve }: SideContent): void {
+  // A full disk must fail the write before it has changed anything.
+  for (const { offset, bytes } of parts) {
+    const result = allocateSync(fd, offset, bytes.length);
+    const error = result < 0 ? ioErrorOfErrno(-result, 'allocate') : null;
+    if (error !== null && isNoSpace(error.code)) throw systemErrorOf(error);
+  }
+  reserve?.(fd);
   if (voidsHeader) writeDurably(fd, [{ offset: 0, bytes: new Uint8Array(SUMS_HEADER_BYTES) }]);
   if (endOf(last) > fs.fstatSync(fd).size) fs.ftruncateSync(fd, endOf(last));
   writeDurably(fd, parts);
@@ -126,9 +139,9 @@ export function writePart(file: string, { offset, bytes }: FileParts[number]): v
 
 /** A rename sets only the time of change, so the file would pass for a restored one. ftruncate sets both. */
 export function moveSideFile(file: string, target: string): void {
-  const stat = statOf(file);
+  const stat = fs.lstatSync(file, { bigint: true, throwIfNoEntry: false });
   moveFile(file, target);
-  if (stat === null || mayBeRestored(stat)) return;
+  if (!stat?.isFile() || stat.size === 0n || mayBeRestored(stat)) return;
   writing(target, 'write', () =>
     withFile(target, O_RDWR, (fd) => fs.ftruncateSync(fd, Number(stat.size))),
   );
@@ -136,16 +149,6 @@ export function moveSideFile(file: string, target: string): void {
 
 export function removeSideFile(file: string): void {
   if (fs.lstatSync(file, { throwIfNoEntry: false }) !== undefined) removeFile(file);
-}
-
-/** Frees the space of the file, also while it is open. That works on a full disk. */
-export function emptySideFile(file: string): void {
-  writing(file, 'write', () =>
-    withFile(file, O_RDWR, (fd) => {
-      fs.ftruncateSync(fd);
-      fs.fsyncSync(fd);
-    }),
-  );
 }
 
 /** False if another file has taken its name: that one lacks what the engine has stored. */

@@ -81,6 +81,7 @@ const stateFileReader = object<StateFile & { readonly mtimeSeconds?: number | un
     lost: optional(byteRanges),
     hints: optional(byteRanges),
     isIncomplete: optional(flag),
+    isOutdated: optional(flag),
     unjournaled: optional(byteRanges),
     grownFrom: optional(count),
     differsInFreeSpace: optional(flag),

@@ -8,7 +8,8 @@ import { withOpenFile } from '../io/syscalls/file-calls.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import type { Surroundings } from '../upgrade/surroundings.ts';
 import { readCheckFile } from './check-file.ts';
-import { filePath, type StatePaths } from './paths.ts';
+import type { StatePaths } from './paths.ts';
+import { sumsPath } from './sums-place.ts';
 
 export function surroundingsOf(paths: StatePaths, definition: MirrorDefinition): Surroundings {
   return {
@@ -16,7 +17,7 @@ export function surroundingsOf(paths: StatePaths, definition: MirrorDefinition):
     readCheckReport: (upgrade) => readCheckFile(paths, definition, upgrade).report,
     readSumsHeader() {
       const header = Buffer.alloc(SECTOR_BYTES);
-      const file = filePath(paths, definition.name, 'sums');
+      const file = sumsPath(paths, definition.name);
       const access = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
       const length = tryOrNull(() => withOpenFile(file, access, (fd) => readSync(fd, header)));
       return header.toString('utf8', 0, length ?? 0);

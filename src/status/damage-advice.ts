@@ -63,7 +63,7 @@ export function formatLastCopies(
   return [...unrecorded, ...name(`only ${paths} may have`, ranges)].join('; ') || null;
 }
 
-/** For a step that discards the checksums. */
+/** For a step after which the checksums no longer prove a stale leg right. */
 export function formatLossOfSums(definition: MirrorDefinition, last: LastCopies): string | null {
   const named = formatLastCopies(definition, last);
   return last.ranges.length === 0 ? named : `${named}, and only the checksums can prove it`;

@@ -1,6 +1,13 @@
 /** Words damaged blocks (engine/checksums/judge-blocks.ts), and what to do about them. */
 
-import { type Attention, command, formatStep, type Step, step } from '../core/advice.ts';
+import {
+  type Attention,
+  type CommandWords,
+  command,
+  formatStep,
+  type Step,
+  step,
+} from '../core/advice.ts';
 import { type ByteRanges, bytesIn, joinRanges } from '../core/byte-ranges.ts';
 import type { MirrorError } from '../core/errors.ts';
 import { formatBytes, formatCount } from '../core/sizes.ts';
@@ -94,29 +101,46 @@ export function healingStoppedAttention(name: string, isRescued = false): Attent
 /** `failure`: symbolic errno. */
 export function sumsFailedAttention(name: string, failure: string | null): Attention {
   return {
-    status: `the checksums cannot be stored: ${formatErrno(failure ?? undefined)}; written regions stay marked in the log`,
+    status: `the checksums cannot be stored: ${formatErrno(failure ?? undefined)}`,
     action: [
       step('make the state directory writable, or free space there'),
+      actionToMoveSums(name),
       step('to do without: ', command`mirrorctl set ${name} checksums=off`),
     ],
   };
 }
 
+export function unreadableSumsAttention(name: string): Attention {
+  return {
+    status: 'some checksums cannot be read, so their blocks are served without verification',
+    action: [
+      step('if their disk works again: ', command`mirrorctl check ${name}`),
+      actionToMoveSums(name),
+    ],
+  };
+}
+
+const restartOf = (name: string): CommandWords[] => [
+  command`mirrorctl deactivate ${name}`,
+  command`mirrorctl activate ${name} --detach`,
+];
+
+const actionToMoveSums = (name: string): Step =>
+  step(
+    'to move them to another disk: ',
+    command`mirrorctl set ${name} checksums-dir=DIR`,
+    ...restartOf(name),
+  );
+
 /** `error`: why a mirror that should have checksums was activated without them. */
-export function noSumsAttention(name: string, { message, advice, facts }: MirrorError): Attention {
-  const restart = [
-    command`mirrorctl deactivate ${name}`,
-    command`mirrorctl activate ${name} --detach`,
-    command`mirrorctl check ${name}`,
-  ];
-  const [remedy = step('')] = advice;
-  const withRestart =
-    remedy.sentence === ''
-      ? step('', ...remedy.commands, ...restart)
-      : step(`${formatStep(remedy)}, then: `, ...restart);
-  const { isGivenUp } = facts;
+export function noSumsAttention(name: string, { message, advice }: MirrorError): Attention {
+  const restart = [...restartOf(name), command`mirrorctl check ${name}`];
+  const withRestart = (remedy: Step): Step =>
+    remedy.sentence === '' || remedy.commands.length > 0
+      ? step(remedy.sentence, ...remedy.commands, ...restart)
+      : step(`${remedy.sentence}, then: `, ...restart);
   const action = [
-    isGivenUp ? remedy : withRestart,
+    ...(advice.length === 0 ? [step('')] : advice).map(withRestart),
     step('to do without: ', command`mirrorctl set ${name} checksums=off`),
   ];
   return { status: `there are no stored checksums: ${message}`, action };

@@ -157,6 +157,7 @@ const FINDERS: Readonly<Record<ProblemId, Finder>> = {
   'leg-disconnected': inDaemon(({ engine }) => findDisconnectedLeg(engine) !== null),
   'leg-damaged': anywhere(hasDamage, 'engine', 'plan'),
   'checksums-unwritable': inDaemon(({ engine }) => engine.sums?.failure != null),
+  'checksums-unreadable': inDaemon(({ engine }) => engine.sums?.isUnreadable === true),
   'checksums-missing': inDaemon(({ store }) => store.sumsError != null),
   'legs-differ': anywhere(
     (seen) => hasMismatch(seen) && (isMismatchCertain(seen) || null),

@@ -1,14 +1,17 @@
-/** Finds on this machine what keeps alerts and backups from protecting a mirror, before they are needed. */
+/** Finds on this machine what keeps checksums, alerts and backups from protecting a mirror, before they are needed. */
 
 import { attempt } from '../core/errors.ts';
 import { readMounts } from '../io/identity/mount-table.ts';
-import { disksOfPlace, isKnownAbsent } from '../io/identity/quiet-paths.ts';
+import { disksOfPlace, isKnownAbsent, isKnownPresent } from '../io/identity/quiet-paths.ts';
 import { isNbdUri } from '../schema/nbd-uri.ts';
 import { recipientsOf } from '../schema/settings/setting-rules.ts';
-import type { Obstacle } from '../schema/status/mirror-status.ts';
+import type { MirrorStatus, Obstacle } from '../schema/status/mirror-status.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import type { StatePaths } from '../state-dir/paths.ts';
+import { spaceForSums } from '../state-dir/read-sums.ts';
 import { sendmailPaths } from '../state-dir/settings-file.ts';
+import { areSumsElsewhere, sumsPath } from '../state-dir/sums-place.ts';
+import { describeShortage, findShortage } from '../state-dir/sums-space.ts';
 import { findRejectionQuietly, REMEDY_FOR_REJECTION } from './check-recipients.ts';
 import { isAlertHook } from './protections.ts';
 
@@ -26,6 +29,18 @@ export function findObstacles(paths: StatePaths, setup: ProtectionSetup): Obstac
     return recipients === null ? findMissingProgram(command) : findObstacleToMail(recipients);
   });
   return [...ofAlerts, ...findBackupsBesideData(paths, setup)];
+}
+
+/** For checksums whose space is not reserved. */
+export function findLackOfRoom(paths: StatePaths, status: MirrorStatus): Obstacle[] {
+  const { name, checksums, readOnly } = status;
+  if (checksums?.problem !== null || readOnly) return [];
+  const file = sumsPath(paths, name);
+  const mayHang = areSumsElsewhere(paths, name) && !isKnownPresent(file, readMounts());
+  const shortage = mayHang ? null : findShortage(file, spaceForSums(status));
+  if (shortage === null) return [];
+  const remedy = `${describeShortage(shortage)}; free space there, or move them: mirrorctl set ${name} checksums-dir=DIR`;
+  return [{ protection: 'checksums', text: 'may run out of space', remedy }];
 }
 
 function findObstacleToMail(recipients: readonly string[]): Obstacle[] {

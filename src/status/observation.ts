@@ -108,7 +108,14 @@ export interface EngineSnapshot extends LegSyncState {
   /** Mismatched regions. */
   readonly differingRegions: number;
   /** Null: the engine has no checksums. `failure`: why they cannot be stored, a symbolic errno. */
-  readonly sums: { readonly coveredBytes: number; readonly failure: string | null } | null;
+  readonly sums: {
+    readonly coveredBytes: number;
+    readonly failure: string | null;
+    /** The file lacks the latest changes. Otherwise a `failure` concerns only new pages. */
+    readonly isVoid?: boolean;
+    readonly isUnreadable?: boolean;
+    readonly lostPages?: number;
+  } | null;
   readonly bottleneck?: MirrorStatus['io']['bottleneck'];
   /** The eras cannot be stored, or views are not served at an address. */
   readonly backupProblem?:

@@ -1,6 +1,8 @@
 /** Fills the observation of an active mirror from what its daemon and its engine know. */
 
+import type { Attention } from '../core/advice.ts';
 import { NO_BYTES } from '../core/byte-ranges.ts';
+import type { MirrorError } from '../core/errors.ts';
 import { type LegIndex, legIndex } from '../core/units.ts';
 import { disputedBytes, rangesInSync } from '../engine/changes/last-copy.ts';
 import { isWeakIdentity } from '../engine/identity/judge-leg.ts';
@@ -11,7 +13,7 @@ import { wordForLeg } from '../schema/leg-names.ts';
 import { counterOf, type EngineView } from '../schema/status/engine-counters.ts';
 import { type Activity, type MirrorStatus, NO_READINGS } from '../schema/status/mirror-status.ts';
 import { actionToGiveUp, type DamagedMirror, resumeIfPaused } from './damage-advice.ts';
-import { noSumsAttention, sumsFailedAttention } from './damage-problem.ts';
+import { noSumsAttention, sumsFailedAttention, unreadableSumsAttention } from './damage-problem.ts';
 import { findLegProblem, placeOf, stalledProblem } from './leg-problem.ts';
 import { findLegsAtHand, findSources } from './legs-at-hand.ts';
 import type {
@@ -251,7 +253,6 @@ function checksumsOf(
 ): MirrorStatus['checksums'] {
   if (sums === null && sumsError === null) return null;
   const { healedBlocks, healingStopped } = damage;
-  const failure = sums?.failure == null ? null : sumsFailedAttention(definition.name, sums.failure);
   return {
     coveredBytes: sums?.coveredBytes ?? 0,
     hintedBytes: null,
@@ -259,9 +260,19 @@ function checksumsOf(
     outdatedBlocks: 0,
     healingStopped,
     awaitsCheck: damage.isRescued || undefined,
-    problem:
-      (sumsError === null ? failure : noSumsAttention(definition.name, sumsError))?.status ?? null,
+    lostPages: sums?.lostPages || undefined,
+    problem: findSumsProblem(definition.name, sums, sumsError)?.status ?? null,
   };
+}
+
+function findSumsProblem(
+  name: string,
+  sums: EngineSnapshot['sums'],
+  error: MirrorError | null,
+): Attention | null {
+  if (error !== null) return noSumsAttention(name, error);
+  if (sums?.failure != null) return sumsFailedAttention(name, sums.failure);
+  return sums?.isUnreadable ? unreadableSumsAttention(name) : null;
 }
 
 function ioOf(view: EngineView, snapshot: EngineSnapshot): MirrorStatus['io'] {

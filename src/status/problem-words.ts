@@ -15,7 +15,7 @@ import { lostAttention } from './bytes-problem.ts';
 import { adviseOnRisks } from './cluster-risks.ts';
 import { actionForSilentDaemon } from './daemon-problem.ts';
 import { whileLegIsAway } from './damage-advice.ts';
-import { noSumsAttention, sumsFailedAttention } from './damage-problem.ts';
+import { noSumsAttention, sumsFailedAttention, unreadableSumsAttention } from './damage-problem.ts';
 import { frozenMountAttention } from './freeze-problem.ts';
 import { unverifiedAttention } from './graded-blocks.ts';
 import { adviseOnHeldLeg, withHeldLegs } from './held-legs.ts';
@@ -262,12 +262,18 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
     describe: damageAttention,
   },
   'checksums-unwritable': {
-    meaning: 'The checksums cannot be stored, so written regions stay marked in the log.',
+    meaning: 'New checksums cannot be stored, because their disk is full or fails.',
     headline: 'Checksums cannot be stored',
     step: 'make the state directory writable, or free space there',
     describe: ofDaemon(({ definition, engine }) =>
       sumsFailedAttention(definition.name, engine.sums?.failure ?? null),
     ),
+  },
+  'checksums-unreadable': {
+    meaning: 'Some checksums cannot be read, so their blocks are served without verification.',
+    headline: 'Checksums cannot be read',
+    step: 'check their disk, or move them',
+    describe: ofDaemon(({ definition }) => unreadableSumsAttention(definition.name)),
   },
   'checksums-missing': {
     meaning: 'The mirror should have checksums, but runs without them.',

@@ -52,8 +52,12 @@ function checksumsOf(status: MirrorStatus): Protection {
   if (healingStopped) return { name, state: 'on', flaw: 'healing has stopped' };
   const isEmpty =
     coveredBytes === 0 && !hintedBytes && !isUnknown(status, 'checksums.coveredBytes');
-  return { name, state: 'on', flaw: isEmpty ? 'cover nothing yet' : ofLegs };
+  const flaws = [obstacleTo(name, status), isEmpty && 'cover nothing yet', ofLegs];
+  return { name, state: 'on', flaw: firstOf(flaws) };
 }
+
+const firstOf = (flaws: readonly (string | false | null)[]): string | null =>
+  flaws.find((flaw) => typeof flaw === 'string') ?? null;
 
 const hasAnswered = ({ legs }: MirrorStatus): boolean => legs.some(({ works }) => works);
 
@@ -100,7 +104,7 @@ function backupsOf(status: MirrorStatus): Protection {
     backup.lastSuccess === null && !isLastUnknown && 'none is made yet',
     backup.everySeconds === null && 'not scheduled',
   ];
-  return { name, state: 'on', flaw: flaws.find((flaw) => typeof flaw === 'string') ?? null };
+  return { name, state: 'on', flaw: firstOf(flaws) };
 }
 
 /** For a mirror that has no checksums, but could have them; otherwise null. */

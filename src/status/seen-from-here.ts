@@ -9,7 +9,7 @@ import type { MirrorStatus, WaitingActivation } from '../schema/status/mirror-st
 import type { StatePaths } from '../state-dir/paths.ts';
 import { servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
 import { findDeadDisk } from './disk-problem.ts';
-import { findObstacles } from './find-obstacles.ts';
+import { findLackOfRoom, findObstacles } from './find-obstacles.ts';
 import { chooseStep, wordAttention } from './present.ts';
 import { PROBLEM_WORDS } from './problem-words.ts';
 import { withNews } from './verdict/verdict-words.ts';
@@ -37,7 +37,10 @@ export function seenFromHere(
 function withObstacles(paths: StatePaths, status: MirrorStatus): MirrorStatus {
   const { name, hooks, backup, legs } = status;
   const backupDirectory = backup?.directory ?? backup?.lastSuccess?.directory ?? null;
-  const obstacles = findObstacles(paths, { name, hooks: hooks ?? [], backupDirectory, legs });
+  const obstacles = [
+    ...findLackOfRoom(paths, status),
+    ...findObstacles(paths, { name, hooks: hooks ?? [], backupDirectory, legs }),
+  ];
   return obstacles.length === 0 ? status : { ...status, obstacles };
 }
 

@@ -301,6 +301,9 @@ const OF_DAEMON = {
   'leg-failed': (facts) => loseLeg(facts, 1),
   'leg-disconnected': inLastLeg({ connection: { connected: false, problem: 'no route' } }),
   'checksums-unwritable': inEngine({ sums: { coveredBytes: SIZE, failure: 'ENOSPC' } }),
+  'checksums-unreadable': inEngine({
+    sums: { coveredBytes: SIZE, failure: null, isUnreadable: true },
+  }),
   'checksums-missing': inStore({ sumsError: failure('STATE_WRITE_FAILED', 'no sums') }),
   'out-of-sync': (facts) => {
     missWrite(facts, 1);

@@ -44,7 +44,7 @@ import { hideOrConfirm } from '../prompts/confirm-exposed.ts';
 import { confirmLoss, foreseeLoss } from '../prompts/confirm-loss.ts';
 import { confirmName } from '../prompts/confirm-name.ts';
 
-const SETTING_FLAGS = settingFlags(['checksums']);
+const SETTING_FLAGS = settingFlags(['checksums', 'checksums-dir']);
 
 const settingsIn = ({ cwd }: Environment, flags: Flags): SettingPair[] =>
   readSettingFlags(SETTING_FLAGS, flags, cwd);
@@ -113,7 +113,7 @@ export const command: Command = {
   notes: [
     'Each leg has a label that names its mirror and tells which legs are the newest. The first activation compares these, and overwrites the others, so the command asks if there are any. It refuses a leg that is in use. The mirror gets checksums, and backups are switched on again if they were on; `status` names the other protections that were. A leg that this machine has served also brings `mail`, and `backup-to` if that directory exists here. `scan` finds the legs and prints the command.',
     'If legs are omitted, it says when the newest one was last known to be in sync. It asks, unless only one is omitted and this machine has served the newest. A mirror that is left with one leg is degraded until `leg add` or `acknowledge`.',
-    'If the mirror exists, is inactive, and is older than the legs, its definition is brought up to date, for example after the system was restored or another machine has served it. Its settings, policies and spares stay. Its log starts anew, its checksums are those of the server of the newest leg, and its next backup compares everything.',
+    'If the mirror exists, is inactive, and is older than the legs, its definition is brought up to date, for example after the system was restored or another machine has served it. Its settings, policies and spares stay. Its log starts anew, its checksums are those of the server of the newest leg, or else its own, and its next backup compares everything.',
     'Legs that were used apart from each other are refused together: import one, and add the others. The command names a leg to which a copy had not ended, and asks.',
     'If etcd has other members or addresses now, repeat the command with them on each machine. The mirror may be active, and keeps its settings.',
     'Members of an md RAID 1 (metadata 1.0 to 1.2) are used in place; one is enough. The newest by their event counts are trusted, and after a crash the bitmap says where they may differ. The mirror is read-only until --read-write, here or with `activate`. Then md’s signatures are saved in the state directory and removed.',

@@ -34,6 +34,7 @@ import {
   makeRuntimeDirectory,
   type StatePaths,
 } from '../../state-dir/paths.ts';
+import { sumsPath } from '../../state-dir/sums-place.ts';
 import { ownPathsFor, siteFor } from '../args/find-mirror.ts';
 import { refuseBareDevice } from '../args/other-tools.ts';
 import { type Flags, type Input, usageError } from '../args/parse-arguments.ts';
@@ -76,6 +77,11 @@ export const command: Command = {
     direct: { help: 'bypass the page cache (O_DIRECT); needs io_uring' },
     'no-checksums': {
       help: 'keep no checksums of the leg, so that damaged blocks can reach the mirror',
+    },
+    'checksums-dir': {
+      metavar: 'DIR',
+      completes: 'directory',
+      help: 'move the checksums to DIR, where later starts find them; at first they are in the state directory',
     },
     detach: { help: 'run in the background' },
     enable: {
@@ -129,6 +135,8 @@ const LOCAL =
 const NOT_DIRECT = 'uses the page cache, because its file system or its size allows no direct I/O';
 
 interface ServeRequest extends Omit<LegServerOptions, 'etcd'> {
+  /** See `LegSumsRequest`. */
+  readonly sumsDirectory: string | null;
   readonly mirrorPaths: StatePaths;
   /** Null: without `--log`. */
   readonly log: EtcdAccess | null;
@@ -148,8 +156,9 @@ function requestFrom(environment: Environment, input: Input, flags: Flags): Serv
   const mirrorPaths = ownPathsFor(environment, flags);
   const paths = legPaths(mirrorPaths);
   const size = flags.value('size');
-  const log = flags.value('log');
+  const [log, directory] = [flags.value('log'), flags.value('checksums-dir')];
   return {
+    sumsDirectory: directory === null ? null : path.resolve(environment.cwd, directory),
     log: log === null ? null : findEtcdAccess(log, environment.env),
     ...{ paths, name, path: file },
     mirrorPaths,
@@ -200,8 +209,9 @@ function standardAddresses(environment: Environment, flags: Flags): ListenAddres
 async function enableService(
   environment: Environment,
   flags: Flags,
-  { path: file, name, sizeBytes, direct = false }: ServeRequest,
+  request: ServeRequest,
 ): Promise<ExitCode> {
+  const { path: file, name, sizeBytes, direct = false } = request;
   if (flags.has('log')) {
     const hint = 'omit --log; the legs of a cluster get their services from `cluster join --leg`';
     throw usageError('--enable is not for a log in etcd', hint);
@@ -217,6 +227,7 @@ async function enableService(
     throw usageError('the service of a leg listens at one fixed TCP address', hint);
   }
   const site = siteFor(environment, flags);
+  printNotes(environment, await prepareService(request));
   const { enableLeg } = await import('../../setup/enable-leg.ts');
   const { uri, unit, steps, advice } = await enableLeg(site, {
     path: file,
@@ -238,6 +249,22 @@ async function enableService(
   return EXIT.ok;
 }
 
+/** Returns warnings. Only a move needs the lock, which a service that is running has. */
+async function prepareService(request: ServeRequest): Promise<string[]> {
+  const { paths, name, sumsDirectory } = request;
+  const isPlaced = sumsDirectory === null || path.dirname(sumsPath(paths, name)) === sumsDirectory;
+  const lock = isPlaced ? null : lockMirror(paths, name, 'serve');
+  return await prepareSums(request, true).finally(() => lock?.release());
+}
+
+/** Returns warnings. */
+async function prepareSums(request: ServeRequest, isService = false): Promise<string[]> {
+  if (request.checksums === false) return [];
+  const { checkLegSums, placeLegSums } = await import('../../legs/server/sums/prepare-leg-sums.ts');
+  placeLegSums(request);
+  return checkLegSums(request, isService).map((text) => `${request.name}: ${text}`);
+}
+
 /** Serves the leg until a signal arrives. */
 async function serveLeg(
   environment: Environment,
@@ -254,6 +281,7 @@ async function serveLeg(
   const lock = parent?.lock ?? lockMirror(paths, name, 'serve');
   try {
     makeRuntimeDirectory(paths);
+    const warnings = await prepareSums(request);
     const server = await openServer(request);
     server.onUpkeep = (text) => environment.printError(`${name}: ${printable(text)}\n`);
     server.onProblem = (problem) => {
@@ -266,6 +294,7 @@ async function serveLeg(
       for (const address of listen) exports.push(await server.listen(address));
       const { isDirect, sumsProblem } = server;
       const notes = [
+        ...warnings,
         ...(request.direct && !isDirect ? [`${name}: ${NOT_DIRECT}`] : []),
         ...(sumsProblem === null ? [] : [`${name}: the leg has no checksums: ${sumsProblem}`]),
       ];
@@ -300,7 +329,8 @@ async function openEtcd(access: EtcdAccess) {
 }
 
 /** The command line of the child. */
-function childArguments({ path: file, name }: ServeRequest, flags: Flags): string[] {
+function childArguments(request: ServeRequest, flags: Flags): string[] {
+  const { path: file, name, sumsDirectory } = request;
   const valued = ['size', 'log', 'state-dir', 'tls-certificates', 'tls-psk'].flatMap((flag) => {
     const value = flags.value(flag);
     return value === null ? [] : [`--${flag}`, value];
@@ -309,5 +339,6 @@ function childArguments({ path: file, name }: ServeRequest, flags: Flags): strin
   const switches = ['plain', 'direct', 'no-checksums'].flatMap((flag) =>
     flags.has(flag) ? `--${flag}` : [],
   );
+  if (sumsDirectory !== null) valued.push('--checksums-dir', sumsDirectory);
   return ['leg', 'serve', '--name', name, ...valued, ...listen, ...switches, '--', file];
 }

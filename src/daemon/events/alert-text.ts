@@ -135,7 +135,13 @@ function findTopics(status: MirrorStatus): Topic[] {
     ...(checksums?.healingStopped
       ? topic('healing', 'healing has stopped', 'leg-damaged', 'bytes-unreadable')
       : []),
-    ...topic('checksums', checksums?.problem ?? '', 'checksums-unwritable', 'checksums-missing'),
+    ...topic(
+      'checksums',
+      checksums?.problem ?? '',
+      'checksums-unwritable',
+      'checksums-unreadable',
+      'checksums-missing',
+    ),
     ...topic('writes', 'writes wait or fail', 'writes-blocked', 'legs-full'),
     // `attention` names them beside any other problem.
     ...topic('unverified', '', 'bytes-unverified'),

@@ -31,6 +31,7 @@ const KIND_OF_EVENT: Partial<Record<EventName, Incident['kind']>> = {
   'leg-gone': 'leg',
   'leg-written': 'leg',
   'leg-repair': 'sectors',
+  'checksums-lost': 'checksums-lost',
   'spare-used': 'spare-used',
   'spare-unusable': 'spare-unusable',
   'spare-failed': 'spare-unusable',

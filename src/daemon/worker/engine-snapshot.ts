@@ -2,6 +2,7 @@
 
 import { joinRanges } from '../../core/byte-ranges.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
+import type { SumTable } from '../../engine/checksums/sum-table.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { has, legsOf } from '../../engine/leg-mask.ts';
 import { describeRegion } from '../../engine/region/region-details.ts';
@@ -59,7 +60,10 @@ export function describeEngine(
     bottleneck: engine.recordWaits.bottleneck,
     sums: sums && {
       coveredBytes: sums.content.coveredBytes,
-      failure: engine.hasUnstoredSums ? (sumsFailure ?? 'EIO') : null,
+      failure: engine.hasUnstoredSums ? (sumsFailure ?? 'EIO') : lackOfRoom(sums),
+      isVoid: engine.hasUnstoredSums,
+      isUnreadable: sums.content.unreadable.size > 0,
+      lostPages: sums.content.lostPages,
     },
     damage: describeDamage(state),
     unreadable: state.badBytes.unreadable,
@@ -95,6 +99,8 @@ function describeLeg(
 }
 
 /** The status shows these as they are, in this order. */
+const lackOfRoom = ({ file }: SumTable): string | null => (file.lacksRoom ? 'ENOSPC' : null);
+
 function readLeg({ legs, syncMap, damage, sums }: Engine['state'], leg: LegIndex): LegReadings {
   const errors = legs.errorCounts(leg);
   const slowReadMs = has(syncMap.onlineLegs, leg) ? legs.speeds.slowReadMs(leg) : null;

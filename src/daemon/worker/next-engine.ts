@@ -75,6 +75,7 @@ export function createNextEngine(
     differsInFreeSpace: trust.differsInFreeSpace,
     foreignBytes: trust.foreignBytes,
     isIncomplete: trust.isIncomplete,
+    isOutdated: trust.isOutdated,
     addedFrom: Math.min(trust.addedFrom, before.state.geometry.sizeBytes),
     hasUnreportedLoss: members.hasUnreportedLoss,
   };

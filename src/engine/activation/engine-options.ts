@@ -155,6 +155,7 @@ export function optionsOfActivation(
     differsInFreeSpace:
       start.differsInFreeSpace === true && (!crash?.isLast || doubt !== undefined),
     isIncomplete: doubt?.isIncomplete === true,
+    isOutdated: doubt?.isOutdated,
     addedFrom: findAdded(start),
     // The state file names no region for a vote once too many legs were absent (`Trust.stored`).
     absentLegs: NO_LEGS,
@@ -307,11 +308,11 @@ function keepDiffering(
 /** A leg that is stale or away may have the right version of an undecided block, or a write from a rescue system. */
 function noteCrash(
   damage: readonly LegDamage[],
-  { definition, crash, lagging = [], unwatched = [], witnesses = [] }: ActivationStart,
+  { definition, crash, isNamed, lagging = [], unwatched = [], witnesses = [] }: ActivationStart,
   undecided: ByteRanges,
 ): LegDamage[] {
   const whole = [between(0, definition.sizeBytes)];
-  const isClear = gradedBytes(damage, 'unverified').length === 0;
+  const isClear = !isNamed && gradedBytes(damage, 'unverified').length === 0;
   return damage.map((record, index) => {
     const leg = legIndex(index);
     const own = unwatched.includes(leg) ? whole : lagging.includes(leg) ? undecided : NO_BYTES;

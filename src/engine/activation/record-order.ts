@@ -299,6 +299,7 @@ export function applyState(stateFile: StateFile, state: PersistentState): StateF
     logTrusted,
     ...optional,
     isIncomplete: state.isIncomplete,
+    isOutdated: state.isOutdated,
     unjournaled: state.isJournalVoid && [{ offset: 0, length: stateFile.sizeBytes }],
   };
 }

@@ -3,13 +3,24 @@ import { type ByteRange, type ByteRanges, endOf, overlaps } from '../../core/byt
 import { type Sum, type Sums, UNKNOWN_SUM, VERDICTS, ZERO_SUM } from '../../core/sums.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { LegSurvey } from '../input.ts';
-import { intersection, type LegMask, maskOfLegs, NO_LEGS, union, without } from '../leg-mask.ts';
+import {
+  hasSeveral,
+  intersection,
+  type LegMask,
+  maskOfLegs,
+  NO_LEGS,
+  union,
+  without,
+} from '../leg-mask.ts';
 import type { KnownDamage } from '../trust/known-damage.ts';
 import { type Histories, olderCandidates } from './journal/block-history.ts';
 import { type BlockCase, NEWEST, NO_CANDIDATE, type Version } from './pick-version.ts';
 
 export interface Evidence
-  extends Pick<BlockCase, 'isIncomplete' | 'named' | 'primary' | 'inSync' | 'voters'> {
+  extends Pick<
+    BlockCase,
+    'isIncomplete' | 'isOutdated' | 'named' | 'primary' | 'inSync' | 'voters'
+  > {
   readonly range: ByteRange;
   readonly blockBytes: number;
   /** Null: the mirror has no checksums. */
@@ -80,13 +91,31 @@ function describeBlock(
   const own: SurveyedBlock = {
     ...{ ...block, expected, hasSum, isUndecided, isIncomplete, named, primary, inSync, voters },
     versions: found.map((version) => ({ ...version, age: ageOf(version.sum) })),
+    isOutdated: evidence.isOutdated,
     upToDate: isUndecided && hasSum ? union(current, evidence.witnesses) : current,
     corrupt: damage.wrongIn(place),
     suspect: damage.doubtedIn(place),
   };
   // After a partial write, the record knows which bytes of a block are still corrupt; a server does not.
   const unrecorded = evidence.expected === null ? current : without(current, own.corrupt);
-  return hasSum || intersection(rejected, unrecorded) === NO_LEGS ? own : byVerdicts(own, evidence);
+  if (hasSum) return isUndecided && isIncomplete ? withoutCrash(own) : own;
+  return intersection(rejected, unrecorded) === NO_LEGS ? own : byVerdicts(own, evidence);
+}
+
+/**
+ * No interrupted write explains why legs differ that are in sync. If one of them matches the checksum, the
+ * others are corrupt. If none does, or several agree against it, the checksum may be old, and the owner decides.
+ */
+function withoutCrash(block: SurveyedBlock): SurveyedBlock {
+  const inSync = block.versions
+    .map(({ legs, age }) => ({ legs: intersection(legs, block.inSync), age }))
+    .filter(({ legs }) => legs !== NO_LEGS);
+  if (inSync.length < 2) return block;
+  const isOutvoted = inSync.some(({ legs, age }) => age !== NEWEST && hasSeveral(legs));
+  if (!isOutvoted && inSync.some(({ age }) => age === NEWEST))
+    return { ...block, isUndecided: false };
+  const versions = block.versions.map((version) => ({ ...version, age: NO_CANDIDATE }));
+  return { ...block, versions, hasSum: false };
 }
 
 /**

@@ -105,6 +105,7 @@ function judgeWithoutWinner(result: Judgement, block: SurveyedBlock, evidence: E
   const finding = { ...place, basis: 'checksum', wrong, right: NO_LEGS } as const;
   const failsSum = block.hasSum && versions.every(({ age }) => age !== NEWEST);
   result.judged.push({ ...place, legs: NO_LEGS });
+  if (!block.hasSum) setSum(result, block, UNKNOWN_SUM, evidence);
   if (wrong === NO_LEGS) return;
   // A server rejects a whole block, although the record knows which of its bytes were written since.
   const isKnown =
@@ -136,7 +137,8 @@ function judgeBySum(
   }
   noteChoice(result, block, choice, lacking);
   if (grade !== undefined) result.graded[grade].push(place);
-  if (grade === 'unverified') result.unproven.push(place);
+  if (grade === 'unverified' || (block.isOutdated && choice.why === 'primary'))
+    result.unproven.push(place);
   if (block.expected !== UNKNOWN_SUM) setSum(result, block, winner.sum, evidence);
 }
 

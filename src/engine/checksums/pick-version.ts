@@ -14,7 +14,8 @@
  *   only one leg is up to date                          its version, graded `unverified`
  *
  * A leg that is recorded as corrupt wins only in the first two rows. Where the journal may lack writes, its
- * newest sum may be an old one, so neither such a leg nor a stale one wins by matching it.
+ * newest sum may be an old one, so neither such a leg nor a stale one wins by matching it. Where it
+ * is known to lack writes, the last row gives no grade.
  *
  * Legs have the same version only if their bytes are equal: a CRC detects accidents, and proves nothing.
  */
@@ -50,6 +51,8 @@ export interface BlockCase {
   readonly isUndecided: boolean;
   /** The journal may lack flushed writes of this block. */
   readonly isIncomplete: boolean;
+  /** The legs are known to have been written without the journal. */
+  readonly isOutdated?: boolean | undefined;
   readonly named: LegIndex | null;
   readonly primary: LegIndex;
   /** The legs that have missed no write to this block. */
@@ -97,11 +100,8 @@ function pickAfterCrash(possible: readonly Version[], block: BlockCase): Choice 
   const shared = possible.find(({ legs }) => hasSeveral(intersection(legs, sound)));
   if (shared !== undefined) return { winner: shared, why: 'majority' };
   if (best.age !== NO_CANDIDATE) return { winner: best, why: 'checksum', grade: 'interrupted' };
-  return {
-    winner: best,
-    why: 'primary',
-    grade: possible.length > 1 ? 'interrupted' : 'unverified',
-  };
+  if (possible.length > 1) return { winner: best, why: 'primary', grade: 'interrupted' };
+  return { winner: best, why: 'primary', ...(!block.isOutdated && { grade: 'unverified' }) };
 }
 
 /**

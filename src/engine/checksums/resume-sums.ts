@@ -1,13 +1,14 @@
 /**
- * Decides at an activation which stored checksums still describe the data. Healing with outdated
- * ones would undo a change, so all are discarded unless the mirror continues exactly where the
- * activation that wrote them has ended.
+ * Decides at an activation how far the stored checksums still describe the data. They are never discarded.
+ * Where they may be old, the blocks are undecided, so an old checksum fails no read (pick-version.ts).
  *
- *   they are of another activation, or a copy of them          all are discarded
- *   a source was named; the log was accepted                   all are discarded
- *   the log was changed, and a leg may have been, too          all are discarded
- *   the mirror was not deactivated                             all are kept; the blocks of marked regions in
- *                                                              open zones are undecided
+ *   case                                                   undecided                     journal
+ *   ────────────────────────────────────────────────────── ───────────────────────────── ──────────
+ *   the mirror was deactivated                             nothing
+ *   it has crashed                                         marked regions in open zones  complete
+ *   the file may be a copy; the log was overruled          everything                    incomplete
+ *   the mirror was used without the file                   everything                    outdated
+ *   a source was named that may have other data            see `findAgeOfSource`         outdated
  */
 
 import {
@@ -17,21 +18,19 @@ import {
   joinRanges,
   NO_BYTES,
 } from '../../core/byte-ranges.ts';
-import { coarser } from '../../schema/damage-record.ts';
+import { coarser, doubtedBytes, NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { hasVoidJournal } from '../../schema/settings/protections.ts';
 import type { SideHeader, SumsHeader } from '../../schema/sums-header.ts';
 import {
   type ActivationPlan,
+  hasRecordedStamp,
   hasRecordedStamps,
   isOtherLog,
   type PlanInput,
 } from '../activation/activation-plan.ts';
 import { DiskLog } from '../log/disk-log.ts';
 import type { StoredTable } from './stored-table.ts';
-import { hasTooManyPages } from './sum-layout.ts';
-
-const OLDER_COPY = 'they are an older copy';
 
 export type SumsFacts = Pick<PlanInput, 'definition' | 'stateFile' | 'log' | 'source'>;
 
@@ -53,6 +52,8 @@ export interface Doubt {
   readonly undecided: ByteRanges;
   /** The journal may lack flushed writes there. */
   readonly isIncomplete: boolean;
+  /** It is also known that the legs were written without it, so a failed checksum is no sign of corruption. */
+  readonly isOutdated?: boolean | undefined;
 }
 
 export const NO_DOUBT: Doubt = { undecided: NO_BYTES, isIncomplete: false };
@@ -60,38 +61,111 @@ export const NO_DOUBT: Doubt = { undecided: NO_BYTES, isIncomplete: false };
 export interface ResumedSums {
   readonly table: StoredTable;
   readonly doubt: Doubt;
+  /** Why the table may be older than the data, which continues "because …". Absent: it is current. */
+  readonly adoptedBecause?: string;
 }
 
 export type SumsPlan = Pick<ActivationPlan, 'geometry' | 'area' | 'stateFile'>;
 
+type FoundFacts = SumsFacts & Pick<PlanInput, 'found'>;
+
+/** How a table may be older than the data. */
+interface Age {
+  readonly reason: string;
+  readonly isOutdated: boolean;
+  /** Absent: everywhere. */
+  readonly ranges?: ByteRanges;
+}
+
 /**
  * Returns the table for the present size, with the changes that must be durable before the log
- * is written; or the reason why all sums are discarded, which continues "because …".
+ * is written; or why it is not that of this data, which continues "because …".
  */
 export function resumeSums(
   stored: StoredSums,
-  facts: SumsFacts & Pick<PlanInput, 'found'>,
+  facts: FoundFacts,
   plan: SumsPlan,
 ): ResumedSums | string {
-  const { header, isCopy } = stored;
+  const { definition, stateFile, found } = facts;
+  if (stored.header.uuid !== definition.uuid) return 'they belong to another mirror';
+  if (stateFile === null && definition.hasRun !== true) return 'the mirror has not run yet';
+  const age = findAge(stored, facts, plan);
+  if (age !== null && found.every((leg) => leg?.isEmpty)) return 'the legs are empty';
+  const { table, doubt } = replayCrash(stored, facts, plan);
+  if (age === null) return { table: resizeSums(table, definition.sizeBytes), doubt };
+  const undecided = joinRanges([...doubt.undecided, ...(age.ranges ?? wholeOf(definition))]);
+  const isOutdated = age.isOutdated || doubt.isOutdated;
+  const wider = { undecided, isIncomplete: true, isOutdated };
+  return adoptTable(table, definition.sizeBytes, wider, age.reason);
+}
+
+/** For a table that may be older than the data. */
+export function adoptTable(
+  table: StoredTable,
+  sizeBytes: number,
+  doubt: Doubt,
+  adoptedBecause = 'they may be older than the data',
+): ResumedSums {
+  const undecided = commonBytes(doubt.undecided, wholeOf({ sizeBytes }));
+  return { table: resizeSums(table, sizeBytes), doubt: { ...doubt, undecided }, adoptedBecause };
+}
+
+function replayCrash(stored: StoredSums, facts: FoundFacts, plan: SumsPlan): ResumedSums {
   const { definition, stateFile } = facts;
-  const reason = whyOutdated(header, facts, !hasRecordedStamps(facts, stateFile));
-  if (reason !== null || isCopy) return reason ?? OLDER_COPY;
-  const whole = [{ offset: 0, length: definition.sizeBytes }];
+  const whole = wholeOf(definition);
   const marked = (ranges: ByteRanges): ByteRanges =>
     ranges.length === 0 ? ranges : commonBytes(joinRanges([...markedRanges(plan)]), ranges);
   const unjournaled = marked(wasVoid(facts) ? whole : (stateFile?.unjournaled ?? NO_BYTES));
-  const before = stored.readTable(unjournaled);
-  const table = resizeSums(before, definition.sizeBytes);
-  if (typeof table === 'string') return table;
-  const open = header.isOpen ? marked(before.openRanges) : NO_BYTES;
-  const all = before.isDamaged
+  const table = stored.readTable(unjournaled);
+  const open = stored.header.isOpen ? marked(table.openRanges) : NO_BYTES;
+  const all = table.isDamaged
     ? whole
     : [...(stateFile?.hints ?? NO_BYTES), ...unjournaled, ...open];
   const undecided = commonBytes(joinRanges(all), whole);
-  const hasGaps = before.isDamaged || unjournaled.length > 0 || stateFile?.isIncomplete === true;
-  return { table, doubt: { undecided, isIncomplete: hasGaps && undecided.length > 0 } };
+  if (undecided.length === 0) return { table, doubt: NO_DOUBT };
+  const isIncomplete =
+    table.isDamaged || unjournaled.length > 0 || stateFile?.isIncomplete === true;
+  return { table, doubt: { undecided, isIncomplete, isOutdated: stateFile?.isOutdated } };
 }
+
+/** Null: the table is current. */
+function findAge({ header, isCopy }: StoredSums, facts: FoundFacts, plan: SumsPlan): Age | null {
+  const { definition, stateFile, source } = facts;
+  if (stateFile === null || !isOfLastActivation(header, stateFile))
+    return { reason: 'the mirror was used without them', isOutdated: true };
+  if (source !== null) return findAgeOfSource(source, stateFile, facts, plan);
+  if (hasRecordedStamps(facts, stateFile) && !stateFile.open && !isCopy) return null;
+  if (isOtherLog(facts, stateFile))
+    return { reason: 'the log was changed while the mirror was inactive', isOutdated: true };
+  if (isLogOverruled(definition))
+    return { reason: 'the log was accepted or replaced', isOutdated: false };
+  return isCopy ? { reason: 'their file may be an older copy', isOutdated: false } : null;
+}
+
+/**
+ * The owner's word counts wherever the source may have changed, has missed writes, or is known to be corrupt.
+ * Elsewhere a failed checksum is corruption that the owner did not know of, which the other legs can heal.
+ */
+function findAgeOfSource(
+  source: number,
+  { legs, open }: StateFile,
+  facts: FoundFacts,
+  plan: SumsPlan,
+): Age | null {
+  const [record, reason] = [legs[source], '--source was given'];
+  if (record === undefined || open || !hasRecordedStamp(record, facts.found[source]))
+    return { reason, isOutdated: true };
+  const isStale = record.missesSince !== null;
+  if (isStale && (isLogOverruled(facts.definition) || isOtherLog(facts, facts.stateFile)))
+    return { reason, isOutdated: true };
+  const missed = isStale ? [...markedRanges(plan)] : [];
+  const ranges = joinRanges([...missed, ...doubtedBytes(record.damage ?? NO_DAMAGE)]);
+  return ranges.length === 0 ? null : { reason, isOutdated: true, ranges };
+}
+
+const wholeOf = ({ sizeBytes }: { readonly sizeBytes: number }): ByteRanges => [
+  { offset: 0, length: sizeBytes },
+];
 
 /** The labels say that the last activation could write neither its journal nor its state file. */
 function wasVoid({ stateFile, found }: Pick<PlanInput, 'stateFile' | 'found'>): boolean {
@@ -107,37 +181,23 @@ function wasVoid({ stateFile, found }: Pick<PlanInput, 'stateFile' | 'found'>): 
 export function withDoubt(stateFile: StateFile, doubt: Doubt | undefined): StateFile {
   if (doubt === undefined || doubt.undecided.length === 0) return stateFile;
   const isIncomplete = doubt.isIncomplete || undefined;
-  return { ...stateFile, hints: coarser(doubt.undecided), isIncomplete };
+  const isOutdated = doubt.isOutdated || undefined;
+  return { ...stateFile, hints: coarser(doubt.undecided), isIncomplete, isOutdated };
 }
 
-/** Returns the reason if the sums cannot be kept. */
-export function resizeSums(table: StoredTable, sizeBytes: number): StoredTable | string {
-  if (sizeBytes === table.layout.sizeBytes) return table;
-  if (hasTooManyPages({ ...table.layout, sizeBytes })) return 'the mirror has grown too much';
-  return table.rewritten(sizeBytes);
-}
+export const resizeSums = (table: StoredTable, sizeBytes: number): StoredTable =>
+  sizeBytes === table.layout.sizeBytes ? table : table.rewritten(sizeBytes);
 
-export function whyOutdated(
-  header: SideHeader,
-  facts: SumsFacts,
-  needsSameLog = true,
-): string | null {
-  const { definition, stateFile, source } = facts;
-  if (header.uuid !== definition.uuid) return 'they belong to another mirror';
-  if (source !== null) return '--source was given';
-  if (isLogOverruled(definition)) return 'the log was accepted or replaced';
-  if (stateFile === null) return 'there is no state file';
-  if (needsSameLog && isOtherLog(facts, stateFile))
-    return 'the log was changed while the mirror was inactive';
+/** False if the mirror was used without the file, or the file was copied before the deactivation. */
+export function isOfLastActivation(header: SideHeader, stateFile: StateFile): boolean {
   // The header is written first, so an activation that was interrupted has two names.
-  if (header.isOpen && header.previous === stateFile.activation) return null;
-  if (header.activation !== stateFile.activation) return 'the mirror was used without them';
+  if (header.isOpen && header.previous === stateFile.activation) return true;
   const wasDeactivated = !stateFile.open && stateFile.logHash !== null;
-  return header.isOpen && wasDeactivated ? OLDER_COPY : null;
+  return header.activation === stateFile.activation && !(header.isOpen && wasDeactivated);
 }
 
 /** An activation of one leg stores `init` with `nosync` itself, until it has written the log (record-order.ts). */
-function isLogOverruled({ logIntent, syncIntent }: SumsFacts['definition']): boolean {
+export function isLogOverruled({ logIntent, syncIntent }: SumsFacts['definition']): boolean {
   return logIntent === 'accept' || (logIntent === 'init' && syncIntent !== 'nosync');
 }
 

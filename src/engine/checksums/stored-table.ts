@@ -12,10 +12,18 @@ import { rangesOfZones, setZones } from './journal/open-zones.ts';
 import { chooseJournalBytes, emptyJournal, replayJournal } from './journal/replay.ts';
 import { type ReadFile, SumContent, type SumsData } from './sum-content.ts';
 import { directoryRange, type FileParts, SumDirectory } from './sum-directory.ts';
-import { type Hash, pageCountOf, SUMS_HEADER_BYTES, type SumLayout } from './sum-layout.ts';
+import {
+  type Hash,
+  pageCountOf,
+  resizedLayout,
+  SUMS_HEADER_BYTES,
+  type SumLayout,
+} from './sum-layout.ts';
 
 /** Limits the reads of a start. The known sums of further pages are estimated until they are used. */
 const COUNTED_PAGES_MAX = 1024;
+
+const READ_AHEAD_BYTES = 4 * 1024 * 1024;
 
 export class StoredTable {
   readonly content: SumContent;
@@ -123,14 +131,16 @@ export class StoredTable {
    */
   rewritten(sizeBytes: number, open: ByteRanges = []): StoredTable {
     const { layout, directory } = this.content;
-    const next = directory.resized(sizeBytes, (page) => this.content.readBase(page, this.#read));
+    const isMerged = resizedLayout(layout, sizeBytes).pageBytes !== layout.pageBytes;
+    const read = isMerged ? readingAhead(this.#read) : this.#read;
+    const next = directory.resized(sizeBytes, (page) => this.content.readBase(page, read), read);
     const first = placeAfter(next.layout, endOf(directoryRange(layout)), this.place.length);
     const isClear = endOf(first) <= this.place.offset || first.offset >= endOf(this.place);
     const place = isClear ? first : { ...first, offset: endOf(this.place) };
     const ring = new JournalRing(emptyJournal(place), next.layout, next.hash);
     const commonBytes = Math.min(sizeBytes, layout.sizeBytes);
     const round = sizeBytes === layout.sizeBytes ? Math.ceil : Math.floor;
-    this.#copyRecords(ring, round(commonBytes / layout.blockBytes));
+    this.#copyRecords(ring, next.layout, round(commonBytes / layout.blockBytes));
     setZones(next.layout, ring.zones, [...this.openRanges, ...open]);
     const table = StoredTable.#withRing(next, ring, next.withChangedPages(this.#read));
     table.#coversOldRing = overlaps([directoryRange(next.layout)], this.place);
@@ -138,16 +148,21 @@ export class StoredTable {
   }
 
   /** Leaves out the blocks from `blocksEnd` on. */
-  #copyRecords(to: JournalRing, blocksEnd: number): void {
+  #copyRecords(to: JournalRing, next: SumLayout, blocksEnd: number): void {
     const { ring, layout } = this.content;
     const pageBlocks = layout.pageBytes / layout.blockBytes;
+    const merged = next.pageBytes / layout.pageBytes;
     let wasUnflushed = true;
     ring.forEachRecord(0, Infinity, (record) => {
       const { page, first, sums } = record;
       const count = Math.min(record.count, blocksEnd - page * pageBlocks - first);
       const isUnflushed = ring.isUnflushed(record);
       if (wasUnflushed && !isUnflushed) to.keepCandidates();
-      if (count > 0) to.append({ page, first, count }, sums);
+      const place = {
+        page: Math.floor(page / merged),
+        first: (page % merged) * pageBlocks + first,
+      };
+      if (count > 0) to.append({ ...place, count }, sums);
       if (!isUnflushed) to.flushed = to.end;
       wasUnflushed = isUnflushed;
     });
@@ -164,6 +179,16 @@ export class StoredTable {
     });
     for (const page of estimated) this.readPage(page);
   }
+}
+
+/** For a pass over millions of small pages. */
+function readingAhead(read: ReadFile): ReadFile {
+  let [start, bytes]: [number, Uint8Array] = [0, new Uint8Array(0)];
+  return ({ offset, length }) => {
+    if (offset < start || offset + length > start + bytes.length)
+      [start, bytes] = [offset, read({ offset, length: Math.max(length, READ_AHEAD_BYTES) })];
+    return bytes.subarray(offset - start, offset - start + length);
+  };
 }
 
 /** The place of a new journal behind the directory. */

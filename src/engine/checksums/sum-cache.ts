@@ -113,6 +113,8 @@ export class SumCache {
     page.isUnread = !isRead;
     page.readers = null;
     if (isRead) content.count(index, page.known);
+    if (isRead) content.unreadable.delete(index);
+    else content.unreadable.add(index);
     for (const arrived of readers) arrived();
   }
 

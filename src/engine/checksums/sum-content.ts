@@ -33,6 +33,10 @@ export class SumContent {
   readonly layout: SumLayout;
   readonly directory: SumDirectory;
   readonly ring: JournalRing;
+  /** Counts the pages whose sums were lost, because the file was damaged, full or unwritable. */
+  lostPages = 0;
+  /** The pages that could not be read at the last attempt. */
+  readonly unreadable = new Set<number>();
   /** The number of known sums of each page in which that differs from the directory's. */
   readonly #counts = new Map<number, number>();
   #addedBlocks = 0;
@@ -78,6 +82,7 @@ export class SumContent {
     const known = this.knownIn(page);
     this.count(page, this.directory.knownIn(page));
     change();
+    this.unreadable.delete(page);
     this.count(page, known);
   }
 
@@ -115,6 +120,7 @@ export class SumContent {
   loseBase(page: number, sums: Int32Array): void {
     this.changeBase(page, () => this.directory.setUnknown(page));
     sums.fill(UNKNOWN_SUM);
+    this.lostPages += 1;
   }
 
   /** Lays the records before the position `end` over `base`. */

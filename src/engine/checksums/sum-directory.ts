@@ -11,7 +11,14 @@ import type { ByteRange } from '../../core/byte-ranges.ts';
 import { UNKNOWN_SUM } from '../../core/sums.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import type { LogWrite } from '../log/dirty-log.ts';
-import { blocksOfPage, type Hash, pageCountOf, placeOfPage, type SumLayout } from './sum-layout.ts';
+import {
+  blocksOfPage,
+  type Hash,
+  pageCountOf,
+  placeOfPage,
+  resizedLayout,
+  type SumLayout,
+} from './sum-layout.ts';
 
 const ENTRIES = 63;
 export const SECTOR_WORDS = SECTOR_BYTES / Int32Array.BYTES_PER_ELEMENT;
@@ -35,8 +42,9 @@ export class SumDirectory {
   /** Those of the last `takeChanges`. */
   #takenSectors: readonly number[] = [];
   /** The pages that were changed while no engine used the file. */
-  #changedPages: FileParts = [];
+  #changedPages: FileParts[number][] = [];
   #knownBlocks = 0;
+  #hasLostSectors = false;
 
   /** `words`: those of another directory with this layout. Without them all pages are unknown. */
   constructor(layout: SumLayout, hash: Hash, words?: Int32Array) {
@@ -50,11 +58,22 @@ export class SumDirectory {
   /** Takes over `bytes`, which were read from `directoryRange`. */
   static decode(layout: SumLayout, hash: Hash, bytes: Uint8Array): SumDirectory {
     const words = wordsOf(bytes);
+    const damaged: number[] = [];
     for (let sector = 0; sector * SECTOR_WORDS < words.length; sector += 1) {
       const own = sectorOf(words, sector);
-      if (!isSealed(own, sector, hash)) own.fill(0);
+      if (isSealed(own, sector, hash) || own.every((word) => word === 0)) continue;
+      own.fill(0);
+      damaged.push(sector);
     }
-    return new SumDirectory(layout, hash, words);
+    const directory = new SumDirectory(layout, hash, words);
+    directory.#changedSectors = new Set(damaged);
+    directory.#hasLostSectors = damaged.length > 0;
+    return directory;
+  }
+
+  /** The file had damaged sectors. */
+  get hasLostSectors(): boolean {
+    return this.#hasLostSectors;
   }
 
   get knownBlocks(): number {
@@ -103,7 +122,7 @@ export class SumDirectory {
     const [known, bytes] = [countKnown(sums), bytesOf(sums)];
     this.setStored(page, known, known === 0 ? 0 : this.hash(bytes));
     const part = { offset: placeOfPage(this.layout, page), bytes };
-    if (known > 0) this.#changedPages = [...this.#changedPages, part];
+    if (known > 0) this.#changedPages.push(part);
   }
 
   /** Reads as if the replaced pages were in the file. */
@@ -113,27 +132,63 @@ export class SumDirectory {
   }
 
   /** The directory after a resize. It keeps the sums of the blocks that are whole with both sizes. */
-  resized(sizeBytes: number, readBase: (page: number) => Int32Array): SumDirectory {
+  resized(
+    sizeBytes: number,
+    readBase: (page: number) => Int32Array,
+    read: (range: ByteRange) => Uint8Array,
+  ): SumDirectory {
     if (sizeBytes === this.layout.sizeBytes) return this;
-    const next = new SumDirectory({ ...this.layout, sizeBytes }, this.hash);
-    const common = Math.floor(Math.min(sizeBytes, this.layout.sizeBytes) / this.layout.pageBytes);
+    const next = new SumDirectory(resizedLayout(this.layout, sizeBytes), this.hash);
+    const { pageBytes, blockBytes } = next.layout;
+    const keptBlocks = Math.floor(Math.min(sizeBytes, this.layout.sizeBytes) / blockBytes);
+    const [pageBlocks, merged] = [pageBytes / blockBytes, pageBytes / this.layout.pageBytes];
+    const common = Math.floor(keptBlocks / pageBlocks);
+    const basesOf = (page: number, blocks: number): Int32Array => {
+      const sums = new Int32Array(blocks);
+      for (let at = 0, part = page * merged; at < blocks; at += pageBlocks / merged, part += 1)
+        sums.set(readBase(part).subarray(0, blocks - at), at);
+      return sums;
+    };
     for (let page = 0; page < pageCountOf(next.layout); page += 1) {
       if (page >= common) next.setUnknown(page);
-      else if (this.isBlank(page)) next.setBlank(page);
-      else next.setStored(page, this.knownIn(page), this.hashOf(page));
+      else if (!next.#takeEntries(page, this, merged))
+        next.#enterMerged(page, basesOf(page, pageBlocks), read);
     }
-    const end = placeOfPage(this.layout, common);
-    next.#changedPages = this.#changedPages.filter(({ offset }) => offset < end);
-    const keptBytes = Math.min(sizeBytes, this.layout.sizeBytes) % this.layout.pageBytes;
-    const kept = Math.floor(keptBytes / this.layout.blockBytes);
-    if (kept > 0) next.replacePage(common, readBase(common).subarray(0, kept));
+    const end = merged === 1 ? placeOfPage(this.layout, common) : 0;
+    next.#changedPages = next.#changedPages.concat(
+      this.#changedPages.filter(({ offset }) => offset < end),
+    );
+    if (keptBlocks % pageBlocks > 0)
+      next.replacePage(common, basesOf(common, keptBlocks % pageBlocks));
     return next;
+  }
+
+  /** The page consists of `merged` pages of `before`. False if its entry needs their sums. */
+  #takeEntries(page: number, before: SumDirectory, merged: number): boolean {
+    const first = page * merged;
+    let [areBlank, known] = [true, 0];
+    for (let part = first; part < first + merged; part += 1) {
+      areBlank &&= before.isBlank(part);
+      known += before.knownIn(part);
+    }
+    if (areBlank) this.setBlank(page);
+    else if (merged === 1 || known === 0) this.setStored(page, known, before.hashOf(first));
+    else return false;
+    return true;
+  }
+
+  /** The page is written only if the file lacks some of its sums, as it does those of a blank part. */
+  #enterMerged(page: number, sums: Int32Array, read: (range: ByteRange) => Uint8Array): void {
+    const stored = read({ offset: placeOfPage(this.layout, page), length: sums.byteLength });
+    if (Buffer.compare(stored, bytesOf(sums)) !== 0) this.replacePage(page, sums);
+    else this.setStored(page, countKnown(sums), this.hash(bytesOf(sums)));
   }
 
   /** `other` has the same words. */
   takeOverChanges(other: SumDirectory): void {
     this.#changedSectors = new Set(other.#changedSectors);
     this.#changedPages = other.#changedPages;
+    this.#hasLostSectors = other.#hasLostSectors;
   }
 
   /** The replaced pages, and the sectors that have changed. */

@@ -10,12 +10,29 @@ type Ended = (outcome: IoOutcome) => void;
 export class SumFile {
   /** Set by the engine or server that uses the file. */
   emit: (effect: SumsEffect) => void = () => {};
+  /** By how much the file may grow. Its owner keeps that up to date. */
+  roomBytes = Number.POSITIVE_INFINITY;
+  /** What the last checkpoint has needed for new pages, if that did not fit. */
+  #lackedBytes = 0;
   readonly #inFlight = new SlotTable<Ended>();
   /** The durable writes, of which the first is in flight. Of two syncs at a time, only one would see an error. */
   readonly #syncs: SumsEffect[] = [];
 
   get isIdle(): boolean {
     return this.#inFlight.count === 0;
+  }
+
+  /** New pages did not fit, and still would not. */
+  get lacksRoom(): boolean {
+    return this.#lackedBytes > Math.max(0, this.roomBytes);
+  }
+
+  /** False if the file may not grow by so much. */
+  takeRoom(bytes: number): boolean {
+    if (bytes === 0) return true;
+    this.#lackedBytes = bytes > this.roomBytes ? bytes : 0;
+    if (this.#lackedBytes === 0) this.roomBytes -= bytes;
+    return this.#lackedBytes === 0;
   }
 
   /** After a failure, the read may still change `into`. */

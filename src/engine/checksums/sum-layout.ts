@@ -30,7 +30,7 @@ export interface SumLayout {
  * a page of memory.
  */
 const PAGE_BYTES = { min: 512 * 1024, usualMax: 4 * 1024 * 1024 };
-/** Limits the memory of the directory. A mirror may grow to twice as many pages. */
+/** Limits the memory of the directory. A mirror may grow to twice as many pages before they are merged. */
 const NEW_PAGES_MAX = 2 ** 21;
 
 /** A page is a region if possible, because the sums of a region are used together. */
@@ -41,6 +41,12 @@ export function choosePageBytes(sizeBytes: number, regionBytes: number): number 
 
 export const hasTooManyPages = (layout: SumLayout): boolean =>
   pageCountOf(layout) > 2 * NEW_PAGES_MAX;
+
+/** Larger pages leave each sum at its place in the file. */
+export function resizedLayout(layout: SumLayout, sizeBytes: number): SumLayout {
+  const next = { ...layout, sizeBytes };
+  return hasTooManyPages(next) ? { ...next, pageBytes: choosePageBytes(sizeBytes, 0) } : next;
+}
 
 export const pageCountOf = ({ sizeBytes, pageBytes }: SumLayout): number =>
   Math.ceil(sizeBytes / pageBytes);

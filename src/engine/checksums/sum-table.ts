@@ -57,6 +57,7 @@ export class SumTable {
     this.journal = new Journal(this, isWritable, (page) => {
       this.#cache.drop(page);
       this.content.count(page, 0);
+      this.content.lostPages += 1;
     });
   }
 

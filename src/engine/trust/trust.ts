@@ -81,6 +81,7 @@ export interface TrustStart {
   readonly foreignBytes?: ForeignBytes;
   /** See `Trust.isIncomplete`. */
   readonly isIncomplete: boolean;
+  readonly isOutdated?: boolean | undefined;
   /** A resize has added the bytes from here on, and no crash has followed. What legs have there is no version. */
   readonly addedFrom: number;
 }
@@ -124,6 +125,7 @@ export class Trust {
   #votesBelow: number;
   #differsInFreeSpace: boolean;
   #isIncomplete: boolean;
+  readonly #wasOutdated: boolean;
   /** See `listUndecided`. */
   #listed: ByteRanges;
   #doubts = 0;
@@ -138,6 +140,7 @@ export class Trust {
     this.#map = syncMap;
     this.#damage = new KnownDamage(syncMap.allLegs, start.damage, conditions.blockBytes);
     this.#isIncomplete = start.isIncomplete && !start.unsettled.isEmpty;
+    this.#wasOutdated = start.isOutdated === true;
     this.#listed = start.unsettled.ranges;
     this.#mismatches = new Mismatches(start.differing, syncMap);
     this.#unsettled = start.unsettled;
@@ -202,6 +205,11 @@ export class Trust {
     return this.#isIncomplete;
   }
 
+  /** See `Doubt.isOutdated`. */
+  get isOutdated(): boolean {
+    return this.#isIncomplete && this.#wasOutdated;
+  }
+
   /** The undecided bytes for the state file. They include those whose decision is not flushed yet. */
   get listed(): ByteRanges {
     return this.#listed;
@@ -246,8 +254,11 @@ export class Trust {
     const hints = canVote || this.#conditions.hasSums ? this.#listed : NO_BYTES;
     const differsInFreeSpace = this.#differsInFreeSpace || undefined;
     const damage = this.#damage.records;
-    const isIncomplete = this.#isIncomplete || undefined;
-    return { missing: this.staleLegs, damage, intact, hints, differsInFreeSpace, isIncomplete };
+    const journal = {
+      isIncomplete: this.#isIncomplete || undefined,
+      isOutdated: this.isOutdated || undefined,
+    };
+    return { missing: this.staleLegs, damage, intact, hints, differsInFreeSpace, ...journal };
   }
 
   /**

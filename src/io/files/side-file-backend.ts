@@ -12,9 +12,7 @@ import { endOf, unitsOf } from '../../core/byte-ranges.ts';
 import { byteCount, byteOffset, legIndex } from '../../core/units.ts';
 import type { Backend, Done, LogPart, Operation } from '../backend.ts';
 import type { OpenDevice } from '../open/open-device.ts';
-import { ioError } from '../syscalls/io-error.ts';
 import { FsBackend } from './fs-backend.ts';
-import { askForRoom } from './space-floor.ts';
 
 const PAGE_BYTES = 4096;
 /** Joining fewer parts does not pay for the read. */
@@ -76,28 +74,6 @@ export class SideFileBackend extends FsBackend {
   }
 }
 
-/** Refuses a write that may leave too little free space for the state file, and for other programs. */
-export class SparingFileBackend extends SideFileBackend {
-  readonly #path: string;
-
-  constructor(device: OpenDevice, writer?: Backend) {
-    super(device, writer);
-    this.#path = device.path;
-  }
-
-  override submit(operation: Operation, done: Done): void {
-    if (operation.kind !== 'writeLog') {
-      super.submit(operation, done);
-      return;
-    }
-    const bytes = spansOf(operation.parts).reduce((sum, span) => sum + allocatedBy(span), 0);
-    askForRoom(this.#path, bytes, (hasRoom) => {
-      if (hasRoom) super.submit(operation, done);
-      else done(ioError('ENOSPC', `${this.#path}: its file system is nearly full`));
-    });
-  }
-}
-
 export function split(part: LogPart): LogPart | LogPart[] {
   const { offset, bytes } = part;
   if (bytes.length <= WRITE_BYTES_MAX) return part;
@@ -105,11 +81,6 @@ export function split(part: LogPart): LogPart | LogPart[] {
     offset: unit.offset,
     bytes: bytes.subarray(unit.offset - offset, endOf(unit) - offset),
   }));
-}
-
-/** If the file has a hole there. */
-function allocatedBy({ offset, end }: Span): number {
-  return (Math.ceil(end / PAGE_BYTES) - Math.floor(offset / PAGE_BYTES)) * PAGE_BYTES;
 }
 
 /** `parts` do not overlap. */

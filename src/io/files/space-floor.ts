@@ -1,5 +1,6 @@
 /** The free space that mirrorctl leaves on a file system. Nothing here blocks, unlike spare-room.ts. */
 import fs from 'node:fs';
+import { SECTOR_BYTES } from '../../core/units.ts';
 
 const FLOOR_BYTES_MAX = 64 * 2 ** 20;
 
@@ -13,12 +14,20 @@ export function freeSpaceOf({ bsize, blocks, bavail }: fs.StatsFs): FreeSpace {
   return { freeBytes: bavail * bsize, floorBytes: Math.min(FLOOR_BYTES_MAX, (blocks * bsize) / 8) };
 }
 
-/** False if so many more bytes would leave less than the floor. */
-export function fits({ freeBytes, floorBytes }: FreeSpace, bytes: number): boolean {
-  return freeBytes - bytes >= floorBytes;
+/** Answers by how much a file may grow; without limit if it has no holes, or if that is unknown. */
+export function askForRoom(
+  { fd, path }: { readonly fd: number; readonly path: string },
+  answer: (roomBytes: number) => void,
+): void {
+  fs.fstat(fd, (failure, stat) => {
+    if (failure !== null || stat.blocks * SECTOR_BYTES >= stat.size) return answer(Infinity);
+    fs.statfs(path, (error, space) => answer(error === null ? roomIn(space) : Infinity));
+  });
 }
 
-/** Answers whether `bytes` fit on the file system of `file`; true if that is unknown. */
-export function askForRoom(file: string, bytes: number, answer: (hasRoom: boolean) => void): void {
-  fs.statfs(file, (error, space) => answer(error !== null || fits(freeSpaceOf(space), bytes)));
+/** Root may use the blocks that are reserved for it. */
+function roomIn(space: fs.StatsFs): number {
+  const bavail = process.geteuid?.() === 0 ? space.bfree : space.bavail;
+  const { freeBytes, floorBytes } = freeSpaceOf({ ...space, bavail });
+  return freeBytes - floorBytes;
 }

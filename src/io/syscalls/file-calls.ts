@@ -35,6 +35,7 @@ const SEEK_SET = 0;
 const SEEK_END = 2;
 const SEEK_DATA = 3;
 const SEEK_HOLE = 4;
+const FALLOC_FL_KEEP_SIZE = 0x01;
 
 /**
  * Changes by fallocate(2). The file size stays the same, and the range reads as zeroes afterwards.
@@ -189,6 +190,11 @@ export function fallocateSync(
   length: number,
 ): number {
   return withErrno(libc().fallocate(fd, FALLOCATE_MODE[change], position, length));
+}
+
+/** Allocates the holes of the range, also behind the end of the file. Size and content stay the same. */
+export function allocateSync(fd: number, position: number, length: number): number {
+  return withErrno(libc().fallocate(fd, FALLOC_FL_KEEP_SIZE, position, length));
 }
 
 /** fallocate(2) in libuv's thread pool. */

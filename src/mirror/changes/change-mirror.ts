@@ -8,7 +8,7 @@
 
 import fs, { rmSync } from 'node:fs';
 import { type Advice, command, step } from '../../core/advice.ts';
-import { expected, MirrorError, tryOrNull } from '../../core/errors.ts';
+import { attempt, expected, MirrorError, tryOrNull } from '../../core/errors.ts';
 import { formatRegions } from '../../core/sizes.ts';
 import { type ByteCount, byteCount, legIndex } from '../../core/units.ts';
 import type { ChangePlan } from '../../daemon/control/protocol/change-plan.ts';
@@ -72,6 +72,7 @@ import { readStatus, withBackupAdvice } from '../status/read-status.ts';
 import { growSpare, planSpareGrowth } from './grow-spares.ts';
 import { planShrinking } from './plan-shrinking.ts';
 import { type ResolvedChange, resolveChange } from './resolve-change.ts';
+import { planGrownSums } from './room-for-sums.ts';
 
 /** An inactive mirror stays locked until `close`. */
 export interface PlannedMirrorChange {
@@ -248,7 +249,16 @@ async function prepareResize(
   const growth = await planSpareGrowth(before, named.sizeBytes);
   const spares = (before.spares ?? []).filter((one) => !growth.some(({ spare }) => spare === one));
   const outgrown = await findOutgrownSpares({ ...before, spares }, byteCount(named.sizeBytes));
+  const grown = { ...before, sizeBytes: byteCount(named.sizeBytes) };
+  const isGrowth = grown.sizeBytes > before.sizeBytes;
   const planned = await prepareInStore(mirror, named);
+  const room = attempt(() =>
+    isGrowth ? planGrownSums(mirror.paths, grown, planned.isActive) : null,
+  );
+  if (!room.ok) {
+    planned.close();
+    throw room.error;
+  }
   const files = growth.map(({ path, sizeBytes }) => ({ path, sizeBytes }));
   const withSpares = (plan: ChangePlan): ChangePlan => ({
     ...plan,
@@ -262,6 +272,7 @@ async function prepareResize(
   const apply = async (): Promise<ChangePlan> => {
     const { sizeBytes } = named;
     const current = await planSpareGrowth(before, sizeBytes);
+    room.value?.reserve();
     for (const one of current) growSpare(one);
     const done = await planned.apply();
     close();
@@ -272,7 +283,11 @@ async function prepareResize(
     }
     return withSpares(done);
   };
-  const missingProtection = [...planned.missingProtection, ...outgrown];
+  const missingProtection = [
+    ...planned.missingProtection,
+    ...outgrown,
+    ...(room.value?.warnings ?? []),
+  ];
   return { ...planned, plan: withSpares(planned.plan), missingProtection, apply, close };
 }
 

@@ -111,8 +111,7 @@ export interface Trust {
   readonly throttle?: Throttle;
 }
 
-const OVERRULED =
-  'not all blocks could be verified first, and their checksums are overruled and discarded';
+const OVERRULED = 'not all blocks could be verified first, and their checksums are overruled';
 
 /** The right data that is lost if the leg is declared right; null: none. */
 export async function findLossOfTrust(
@@ -159,7 +158,7 @@ async function passesSums(
 }
 
 /**
- * A new log discards the checksums, and copies the primary. A check first puts what they know into the
+ * A new log can overrule the checksums, and copies the primary. A check first puts what they know into the
  * record of damage, which guides that copy. Returns the loss if it cannot.
  */
 export async function findLossOfNewLog(

@@ -3,7 +3,7 @@
  * not changed.
  */
 
-import { existsSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import { command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { formatAmount } from '../../core/sizes.ts';
@@ -17,6 +17,7 @@ import { readDisputed } from '../../state-dir/check-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, recordPaths, type StatePaths } from '../../state-dir/paths.ts';
 import { findSavedFiles } from '../../state-dir/saved-file.ts';
+import { areSumsElsewhere, sumsPath } from '../../state-dir/sums-place.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { admit } from '../../status/admit.ts';
 import { formatByteRanges } from '../../status/bytes-problem.ts';
@@ -122,9 +123,10 @@ export function refuseAttached(paths: StatePaths, name: string): void {
 function filesOf(paths: StatePaths, { name, log }: MirrorDefinition, keepLog: boolean): string[] {
   return [
     ...(log.type === 'disk' && log.ours && !keepLog ? [log.path] : []),
+    ...(areSumsElsewhere(paths, name) ? [sumsPath(paths, name)] : []),
     ...recordPaths(paths, name),
     filePath(paths, name, 'definition'),
-  ].filter((file) => existsSync(file));
+  ].filter((file) => existsSync(file) || lstatSync(file, { throwIfNoEntry: false }));
 }
 
 function keptFiles({ legs, log }: MirrorDefinition, removed: readonly string[]): string[] {

@@ -116,7 +116,8 @@ function carryOut(paths: StatePaths, before: MirrorDefinition, after: MirrorDefi
   moveFile(filePath(paths, before.name, 'definition'), filePath(paths, after.name, 'definition'));
   writeDefinition(paths, after);
   for (const [file, kind] of moved) {
-    if (existsSync(file)) attempt(() => moveSideFile(file, filePath(paths, after.name, kind)));
+    if (lstatSync(file, { throwIfNoEntry: false }))
+      attempt(() => moveSideFile(file, filePath(paths, after.name, kind)));
   }
   for (const file of sources) removeFile(file);
 }

@@ -23,6 +23,7 @@ import { readDefinition, writeDefinition } from '../../state-dir/definition-file
 import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { checkMirrorName, filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { writeSettings } from '../../state-dir/settings-file.ts';
+import { removeSums } from '../../state-dir/sums-place.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { admitByFiles } from '../../status/admit.ts';
 import type { ConversionSteps } from '../../store/mirror-store.ts';
@@ -165,7 +166,8 @@ async function finish(
   const { pairs } = carrySettings(paths, conversion);
   await steps.finish(pairs);
   for (const { log } of [from, to]) if (log.type === 'disk' && log.ours) removeFile(log.path);
-  for (const kind of ['sums', 'changes'] as const) removeFile(filePath(paths, name, kind));
+  removeSums(paths, name);
+  removeFile(filePath(paths, name, 'changes'));
   // The schedule of checks goes on from the report. What it has found was repaired since.
   const { report } = readCheckFile(paths, from);
   if (report !== null && report.state !== 'outdated') {

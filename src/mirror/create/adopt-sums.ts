@@ -3,19 +3,18 @@
  * takes over knows where that leg is damaged, and on the way back an older leg can supply these blocks.
  */
 
-import { commonBytes } from '../../core/byte-ranges.ts';
+import path from 'node:path';
 import { attempt, expected } from '../../core/errors.ts';
 import { FORMATS } from '../../core/format-versions.ts';
 import { JsonFault, readJson } from '../../core/json-reader.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import { isPossibleJournal } from '../../engine/checksums/journal/replay.ts';
-import { withDoubt } from '../../engine/checksums/resume-sums.ts';
-import type { StoredTable } from '../../engine/checksums/stored-table.ts';
 import { directoryRange, SumDirectory } from '../../engine/checksums/sum-directory.ts';
 import { crc32 } from '../../io/block-sums.ts';
 import { withRemoteSums } from '../../legs/remote/ask-server.ts';
 import {
   copySums,
+  type FoundSums,
   findAmong,
   findServerSums,
   type SealedLeg,
@@ -24,32 +23,27 @@ import {
 import { placesOfSums, pointToSums } from '../../legs/server/sums/sums-signpost.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
-import type { StateFile } from '../../schema/recorded-state.ts';
-import { legSumsHeader, SUMS_SCHEMA, type SumsHeader } from '../../schema/sums-header.ts';
+import { legSumsHeader } from '../../schema/sums-header.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
-import { filePath, legPaths, type StatePaths } from '../../state-dir/paths.ts';
-import { isPossibleLayout, layoutOf, readTableOf } from '../../state-dir/read-sums.ts';
+import { legPaths, type StatePaths } from '../../state-dir/paths.ts';
+import { isPossibleLayout, layoutOf, readSums, readTableOf } from '../../state-dir/read-sums.ts';
 import { wantsChecksums } from '../../state-dir/settings-file.ts';
-import {
-  moveSideFile,
-  readSidePart,
-  removeSideFile,
-  writePart,
-  writeSideFile,
-} from '../../state-dir/side-file.ts';
-import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
-import { replaceFile } from '../../state-dir/write-file.ts';
-import { shrinkSums } from '../../store/files/sums-file.ts';
+import { moveSideFile, readSidePart, writePart } from '../../state-dir/side-file.ts';
+import { readStateFile } from '../../state-dir/state-file.ts';
+import { areSumsElsewhere, sumsPath } from '../../state-dir/sums-place.ts';
+import { moveFile, removeQuietly, replaceFile } from '../../state-dir/write-file.ts';
+import { storeAdopted } from '../../store/files/sums-file.ts';
 import { versioned } from '../../upgrade/versioned.ts';
 
-/** Call it after the import. False: the mirror has none, so its first activation computes them. */
+type TakenSums = Pick<FoundSums, 'table' | 'undecided'>;
+
+/** Call it after the import. False: there are none. */
 export async function adoptSums(
   paths: StatePaths,
   definition: MirrorDefinition,
   leg: Omit<SealedLeg, 'id'>,
 ): Promise<boolean> {
   const { name } = definition;
-  const file = filePath(paths, name, 'sums');
   const lock = attempt(() => lockMirror(paths, name, 'change'));
   if (!lock.ok) return false;
   try {
@@ -58,12 +52,16 @@ export async function adoptSums(
     if (!stateFile.ok || !stateFile.value || stateFile.value.activation !== leg.label?.activation)
       return false;
     if (!wantsChecksums(paths, definition)) return false;
-    const table = isNbdUri(leg.path) ? await fetchSums(leg.path, file) : takeSums(paths, leg, file);
-    if (table !== null) finishFile(paths, definition, stateFile.value, table);
-    return table !== null;
+    // Throws if the disk of the file is missing, or a later version has written it.
+    readSums(paths, name);
+    const file = sumsPath(paths, name);
+    const found = isNbdUri(leg.path) ? await fetchSums(leg.path, file) : takeSums(paths, leg, file);
+    if (found === null) return false;
+    const doubt = { undecided: found.undecided, isIncomplete: true };
+    storeAdopted(paths, definition, stateFile.value, found.table, doubt);
+    return true;
   } catch (error) {
     expected(error);
-    attempt(() => removeSideFile(file));
     return false;
   } finally {
     lock.value.release();
@@ -71,19 +69,19 @@ export async function adoptSums(
 }
 
 /** The file is moved if possible, because a copy delays the failover. Its server can take the sums back. */
-function takeSums(own: StatePaths, leg: Omit<SealedLeg, 'id'>, file: string): StoredTable | null {
+function takeSums(own: StatePaths, leg: Omit<SealedLeg, 'id'>, file: string): TakenSums | null {
   return findAmong(placesOfSums(leg.path, own).map(legPaths), (paths, name) => {
     const found = findServerSums(paths, name, { ...leg, id: '' });
     if (found === null) return null;
-    const isOwn = paths.stateDir === legPaths(own).stateDir;
-    if (isOwn) moveSideFile(filePath(paths, name, 'sums'), file);
+    const isOwn = paths.stateDir === legPaths(own).stateDir && !areSumsElsewhere(paths, name);
+    if (isOwn && path.dirname(file) === own.stateDir) moveSideFile(sumsPath(paths, name), file);
     else copySums(found, file);
     pointToSums(leg.path, own);
-    return found.table;
+    return found;
   });
 }
 
-function fetchSums(uri: string, file: string): Promise<StoredTable> {
+function fetchSums(uri: string, file: string): Promise<TakenSums> {
   return withRemoteSums(uri, async (read) => {
     const start = Buffer.from(await read({ offset: 0, length: SECTOR_BYTES }));
     const [line = ''] = start.toString().split('\n');
@@ -92,34 +90,17 @@ function fetchSums(uri: string, file: string): Promise<StoredTable> {
     if (!isPossibleLayout(layout)) throw new JsonFault('pageBytes', 'does not fit the size');
     if (journal && !isPossibleJournal(journal)) throw new JsonFault('journal', 'is damaged');
     const directory = SumDirectory.decode(layout, crc32, await read(directoryRange(layout)));
-    replaceFile(file, '');
-    for (const part of [...(journal ? [journal] : []), ...usedParts(directory)]) {
-      writePart(file, { offset: part.offset, bytes: await read(part) });
+    // The mirror keeps its own table until this one is complete.
+    const fetched = `${file}.copy`;
+    try {
+      replaceFile(fetched, '');
+      for (const part of [...(journal ? [journal] : []), ...usedParts(directory)])
+        writePart(fetched, { offset: part.offset, bytes: await read(part) });
+      moveFile(fetched, file);
+    } finally {
+      removeQuietly(fetched);
     }
-    return readTableOf(header, (range) => readSidePart(file, range));
+    const table = readTableOf(header, (range) => readSidePart(file, range));
+    return { table, undecided: table.openRanges };
   });
-}
-
-/** The open zones of the server await a decision. The leg may be longer than the mirror. Throws a `FileError`. */
-function finishFile(
-  paths: StatePaths,
-  { name, uuid, sizeBytes }: MirrorDefinition,
-  stateFile: StateFile,
-  table: StoredTable,
-): void {
-  const undecided = commonBytes(table.openRanges, [{ offset: 0, length: sizeBytes }]);
-  if (undecided.length > 0)
-    writeStateFile(paths, name, withDoubt(stateFile, { undecided, isIncomplete: true }));
-  const header: SumsHeader = {
-    schema: SUMS_SCHEMA,
-    uuid,
-    activation: stateFile.activation,
-    previous: null,
-    isOpen: false,
-    sizeBytes: table.layout.sizeBytes,
-    pageBytes: table.layout.pageBytes,
-    journal: table.place,
-  };
-  writeSideFile(filePath(paths, name, 'sums'), header, table.takeChanges());
-  shrinkSums(paths, name, sizeBytes);
 }

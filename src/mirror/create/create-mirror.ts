@@ -35,6 +35,7 @@ import { findStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { formatLastCopies } from '../../status/damage-advice.ts';
 import { findUnprovedLeg, plainFlagFor } from '../../store/etcd-trust.ts';
 import { fetchDefinition, openStore } from '../../store/open-store.ts';
+import { planNewSums } from '../changes/room-for-sums.ts';
 import { describeChecksums } from './describe-checksums.ts';
 import { compareWithLastPrimary } from './last-primary.ts';
 import { type CreateOptions, type NewMirror, planMirror } from './plan-mirror.ts';
@@ -49,6 +50,8 @@ export interface PlannedCreation extends NewMirror {
   readonly locked: readonly MirrorError[];
   /** What cannot be detected for the legs; sentences without full stop. */
   readonly missingProtection: readonly string[];
+  /** Those of them that say that the checksums may not fit. */
+  readonly sumsWarnings: readonly string[];
   /** What else the administrator must know; sentences without full stop. */
   readonly notes: readonly string[];
   /**
@@ -70,12 +73,14 @@ export async function prepareCreation(
   await refuseUnfitServers(options.legs, options.readOnly);
   const { makes, input, losses, firstActivation } = mirror;
   const definition = agreeToLose(mirror.definition, losses);
+  const room = planNewSums(paths, definition, settings, options.isTable);
   const { shared } = await openStore(paths, definition);
   // A table may describe legs within the disks of others.
   const signatures = options.isTable
     ? []
     : findForeignSignatures(paths, definition, definition.legs, findKeptLegs(mirror, options));
   const incidents = findIncidents(paths, mirror, options);
+  const trouble = { ...NO_TROUBLE, uuid: definition.uuid, incidents };
   const apply = async (writeRecords?: () => void): Promise<void> => {
     // First, so that no other machine creates it, too.
     await shared?.create(definition, firstActivation.copyRegions === 0);
@@ -85,16 +90,12 @@ export async function prepareCreation(
       createFiles(makes, () => {
         writeNewLog(definition, makes);
         if (input.stateFile !== null) writeStateFile(paths, definition.name, input.stateFile);
-        if (incidents.length > 0)
-          TROUBLE.write(paths, definition.name, {
-            ...NO_TROUBLE,
-            uuid: definition.uuid,
-            incidents,
-          });
+        if (incidents.length > 0) TROUBLE.write(paths, definition.name, trouble);
         writeRecords?.();
         if (signatures.length > 0) writeSignatures(paths, definition, signatures);
         writeNewMirror(paths, definition, settings);
       });
+      room.reserve();
     }).catch((error: unknown) => {
       throw afterStore(expected(error), definition);
     });
@@ -106,6 +107,7 @@ export async function prepareCreation(
   const missingProtection = await findMissingProtection(withoutSignature, definition.sizeBytes);
   if (mirror.roomAdvice !== null && signatures.length === 0)
     missingProtection.push(mirror.roomAdvice);
+  missingProtection.push(...room.warnings);
   const notes = [
     ...describeForeignSignatures(definition, signatures, 'at the first activation that writes'),
     describeChecksums(paths, definition, settings),
@@ -116,7 +118,8 @@ export async function prepareCreation(
   const unequal = findUnequal(mirror) ?? (await findOtherContent(mirror, options));
   // Not earlier: the store refuses the legs of a mirror that it still has.
   const doubted = await withDoubtsOfSource(mirror, options);
-  return { ...doubted, forgotten, unequal, warnings, locked, missingProtection, notes, apply };
+  const texts = { warnings, notes, missingProtection, sumsWarnings: room.warnings };
+  return { ...doubted, ...texts, forgotten, unequal, locked, apply };
 }
 
 /** Adds what a former mirror of the source says against it. */

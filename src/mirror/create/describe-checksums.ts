@@ -20,11 +20,12 @@ export function describeChecksums(
   if (definition.log.type === 'etcd' && definition.regionSizeBytes >= SUM_BLOCK_BYTES) {
     return 'the server of each leg keeps checksums, in a thousandth of its size';
   }
-  if (!settingsOf(overlay(initialSettings(definition), settings)).checksums) {
+  const chosen = settingsOf(overlay(initialSettings(definition), settings));
+  if (!chosen.checksums) {
     const reason = whyUnfit(['checksums', 'on'], definition);
     return `no checksums${reason === null ? '' : `: ${reason}`}`;
   }
   const needBytes =
     Math.ceil(definition.sizeBytes / SUM_BLOCK_BYTES) * Int32Array.BYTES_PER_ELEMENT;
-  return `checksums need about ${formatBytes(needBytes)} in ${stateDir} when the mirror is full`;
+  return `checksums need about ${formatBytes(needBytes)} in ${chosen['checksums-dir'] ?? stateDir} when the mirror is full`;
 }

@@ -1,7 +1,7 @@
 /** Reads which mirror legs belong to, from their labels, to define the mirror again or bring it up to date. */
 
 import { command, step } from '../../core/advice.ts';
-import { expected, MirrorError } from '../../core/errors.ts';
+import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { formatDuration } from '../../core/sizes.ts';
 import { byteCount } from '../../core/units.ts';
 import { orderComparison } from '../../daemon/check/check-recorder.ts';
@@ -49,8 +49,10 @@ import { NO_TROUBLE } from '../../schema/trouble-record.ts';
 import { writeCheckReport } from '../../state-dir/check-file.ts';
 import { TROUBLE } from '../../state-dir/health-file.ts';
 import { filePath, makeDirectory, type StatePaths } from '../../state-dir/paths.ts';
+import { readSums } from '../../state-dir/read-sums.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { LACKS } from '../../status/leg-problem.ts';
+import { outdateSums } from '../../store/files/sums-file.ts';
 import { adoptSums } from './adopt-sums.ts';
 import { withCarriedSettings } from './carry-settings.ts';
 import { type PlannedCreation, prepareCreation } from './create-mirror.ts';
@@ -120,8 +122,8 @@ export async function prepareImport(
   const comparison = orderComparison(definition, null, wholeOf(definition));
   const writeRecords = (): void => {
     // It is unknown what was written since these were.
-    for (const kind of ['sums', 'changes', 'check'] as const)
-      removeFile(filePath(paths, name, kind));
+    if (attempt(() => readSums(paths, name)).ok) outdateSums(paths, name);
+    for (const kind of ['changes', 'check'] as const) removeFile(filePath(paths, name, kind));
     makeDirectory(paths.stateDir);
     if (current.length > 1) writeCheckReport(paths, name, comparison);
   };
@@ -139,6 +141,7 @@ export async function prepareImport(
       ...(isCopy ? [COPIES] : []),
       ...mirror.locked.map(describeLock),
       ...storage.notes,
+      ...mirror.sumsWarnings,
     ],
     apply: async () => {
       await storage.apply(writeRecords);

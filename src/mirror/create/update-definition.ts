@@ -1,7 +1,7 @@
 /**
  * Replaces the definition of a mirror that is older than its legs: the system was restored from a
  * snapshot, or another machine has served the mirror. What the administrator has chosen stays. What
- * describes the data starts anew, because an old log would omit newer writes, and old checksums undo them.
+ * describes the data starts anew, because an old log would omit newer writes. The checksums stay, as outdated ones.
  *
  *   clients and backups told ─▶ state file removed ─▶ log, records, definition ─▶ state file
  *
@@ -220,7 +220,7 @@ export async function prepareUpdate(
       ...(clients.question === null ? [] : [clients.question]),
     ],
     notes: [
-      `this brings the definition of ${name} up to date; its settings stay, and its log and record of changes start anew`,
+      `this brings the definition of ${name} up to date; its settings and checksums stay, and its log and record of changes start anew`,
       ...describeDropped(stored, definition.legs, found),
       ...(hasMovedLog ? [`${oldLog.path} cannot be used as the log any more`] : []),
       ...describeRestored(

@@ -52,13 +52,8 @@ import { readDefinition } from '../../state-dir/definition-file.ts';
 import { TroubleFile } from '../../state-dir/health-file.ts';
 import { isOfLaterVersion } from '../../state-dir/json-file.ts';
 import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
-import { filePath } from '../../state-dir/paths.ts';
-import {
-  areSumsGivenUp,
-  readStoredSettings,
-  writeSettings,
-} from '../../state-dir/settings-file.ts';
-import { removeFile } from '../../state-dir/write-file.ts';
+import { readStoredSettings, writeSettings } from '../../state-dir/settings-file.ts';
+import { hasSumsFile, requireSumsDirectory } from '../../state-dir/sums-place.ts';
 import { sharedUseError } from '../../status/backup-problem.ts';
 import { formatLossOfSums } from '../../status/damage-advice.ts';
 import { findObstacles } from '../../status/find-obstacles.ts';
@@ -136,6 +131,7 @@ export async function changeSettings(
         warnings: [...losses, ...unused, ...ofSetup, ...notes, ...warnings],
       };
     };
+    await followSumsDirectory(mirror, plan, change.dryRun || daemon !== 'none');
     if (change.dryRun) return reportWith(predict(daemon, changes));
     const local = after.filter(([key]) => !isPolicy(key));
     if (prepared !== null) {
@@ -152,9 +148,8 @@ export async function changeSettings(
     const ofLabels = daemon === 'none' && !shared ? await labelProtections(mirror, plan) : [];
     const keys = changes.map(({ key }) => key);
     const limitMs = daemon === 'silent' ? ANSWER_MS_MAX : APPLY_MS_MAX;
-    const wereGivenUp = keys.includes('checksums') && areSumsGivenUp(mirror.paths, mirror.name);
     const answer = await askDaemon(mirror, keys, limitMs);
-    const ofSums = await computeNewSums(mirror, plan, answer, wereGivenUp);
+    const ofSums = await computeNewSums(mirror, plan, answer);
     return reportWith(answer, [...ofLabels, ...ofSums]);
   } finally {
     prepared?.close();
@@ -173,15 +168,31 @@ function withoutSecret(setting: SettingState): SettingState {
   };
 }
 
+/** `waits`: the next activation moves the checksums. */
+async function followSumsDirectory(
+  { paths, name }: MirrorAccess,
+  { definition, before, after }: SettingsPlan,
+  waits: boolean,
+): Promise<void> {
+  const directory = settingsOf(after)['checksums-dir'];
+  if (directory === settingsOf(before)['checksums-dir']) return;
+  if (directory !== null) requireSumsDirectory(directory);
+  if (waits) return;
+  const { placeSums } = await import('../../store/files/sums-file.ts');
+  const lock = lockMirror(paths, name, 'change');
+  try {
+    placeSums(paths, definition, directory);
+  } finally {
+    lock.release();
+  }
+}
+
 async function computeNewSums(
   mirror: MirrorAccess,
   { definition, before, after }: SettingsPlan,
   daemon: DaemonAnswer,
-  wereGivenUp: boolean,
 ): Promise<string[]> {
-  // Without the empty file, the next activation computes them, whether or not all of them fit.
-  if (wereGivenUp && daemon === 'none') removeFile(filePath(mirror.paths, mirror.name, 'sums'));
-  const areNew = settingsOf(after).checksums && (wereGivenUp || !settingsOf(before).checksums);
+  const areNew = settingsOf(after).checksums && !settingsOf(before).checksums;
   return areNew && daemon !== 'silent' ? await computeChecksums(mirror, definition) : [];
 }
 
@@ -324,7 +335,7 @@ async function planSettings(
   const before = withPolicies(withShared(local, shared?.pairs), definition);
   const hasSums = read.ok
     ? textOf(local, 'checksums') === 'on'
-    : existsSync(filePath(mirror.paths, mirror.name, 'sums'));
+    : hasSumsFile(mirror.paths, mirror.name);
   // A reset neither deletes the sums nor reads the whole mirror to compute them.
   const initial = overlay(initialSettings(definition), [['checksums', hasSums ? 'on' : 'off']]);
   const base = resets ? withPolicies(withShared(initial, shared?.pairs), definition) : before;

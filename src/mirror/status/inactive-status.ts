@@ -188,6 +188,7 @@ function readChecksums(paths: StatePaths, facts: MirrorFacts): MirrorStatus['che
   });
   return {
     ...(read.ok ? read.value : { coveredBytes: 0, hintedBytes: 0 }),
+    lostPages: undefined,
     healedBlocks: null,
     outdatedBlocks: null,
     healingStopped: facts.plan.ok && facts.plan.value.damage.some(stopsHealing),

@@ -150,6 +150,18 @@ export const SETTINGS = {
       return regionSizeBytes < BLOCK_BYTES_MAX ? 'it requires regions of at least 4 KiB' : null;
     },
   }),
+  'checksums-dir': row(pathOrNone('directory'), {
+    default: null,
+    flagOf: 'create',
+    needsRestart: true,
+    summary: 'directory of the checksums',
+    help: 'keep the checksums in DIR, for example on another disk, instead of the state directory',
+    refuse: (directory, { log }) =>
+      directory !== null && log.type === 'etcd'
+        ? 'with a log in etcd, give --checksums-dir to the server of each leg'
+        : null,
+    withoutEffect: (others) => (others.get('checksums') === 'on' ? null : 'it needs checksums=on'),
+  }),
   backups: row(onOrOff, {
     default: false,
     summary: 'record changes for backups',

@@ -45,6 +45,7 @@ export const PROBLEMS = {
   'leg-disconnected': { health: 'degraded', danger: 'unseen' },
   'leg-damaged': { health: 'degraded', danger: 'damage' },
   'checksums-unwritable': { health: 'degraded', danger: null },
+  'checksums-unreadable': { health: 'degraded', danger: null },
   'checksums-missing': { health: 'degraded', danger: null },
   'legs-differ': { health: 'degraded', danger: 'versions' },
   'legs-may-differ': { health: 'unknown', danger: 'versions' },

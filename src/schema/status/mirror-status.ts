@@ -239,6 +239,8 @@ const checksumStatus = object({
   healingStopped: flag,
   /** Present while a leg has `LegDamage.isRescued`. Blocks are then healed only on request. Scripts know this name. */
   awaitsCheck: optional(flag),
+  /** Present if checksums were lost in this activation: in how many pages of their file. */
+  lostPages: optional(count),
   /** Why the checksums cannot be used or stored; null: they can. */
   problem: nullable(text),
 });
@@ -411,7 +413,7 @@ export type MirrorStatus = ValueOf<typeof mirrorStatus> & {
 
 /** Why a protection that is switched on would not help. */
 export interface Obstacle {
-  readonly protection: 'alerts' | 'backups';
+  readonly protection: 'checksums' | 'alerts' | 'backups';
   /** `sendmail is missing`, `on the disk of a leg` */
   readonly text: string;
   readonly remedy: string;

@@ -1,6 +1,5 @@
 /** The store of an active mirror whose facts are in files. It holds the locks of the mirror and of its devices. */
 
-import { formatAdvice } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { InvariantBroken } from '../../core/invariant.ts';
 import { quoted } from '../../core/printable.ts';
@@ -14,7 +13,7 @@ import type { AbsentJudgement, ActiveStore, StoreHost } from '../../daemon/activ
 import type { ActiveTable } from '../../daemon/active-table.ts';
 import type { ChangePlan, ChangeRequest } from '../../daemon/control/protocol/change-plan.ts';
 import type { RegionFacts } from '../../daemon/control/protocol/region-facts.ts';
-import { notice, STATE_WRITTEN, stateFailedNotice } from '../../daemon/events/event-text.ts';
+import { STATE_WRITTEN, stateFailedNotice } from '../../daemon/events/event-text.ts';
 import type { KnownClients } from '../../daemon/known-clients.ts';
 import type { ChangesStart } from '../../daemon/worker/worker-messages.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
@@ -22,7 +21,6 @@ import type { RecordWrites } from '../../engine/activation/record-order.ts';
 import type { PersistentState } from '../../engine/effect.ts';
 import { IDLE_BEAT_MS } from '../../io/idleness.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
-import { isNoSpace } from '../../io/syscalls/io-error.ts';
 import { every, sleep } from '../../io/timers.ts';
 import type { LegFacts } from '../../legs/leg.ts';
 import type { SumsStart } from '../../legs/sums-io.ts';
@@ -36,7 +34,6 @@ import { readDefinition, writeDefinition } from '../../state-dir/definition-file
 import { type BackupFile, TroubleFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { recordDamage } from '../../state-dir/state-file.ts';
-import { noSumsAttention } from '../../status/damage-problem.ts';
 import { type EngineSnapshot, NOTHING_TO_ADD, type StoreStatus } from '../../status/observation.ts';
 import { ActiveChanges } from './change-active.ts';
 import { judgeReturn } from './judge-return.ts';
@@ -45,8 +42,6 @@ import type { StateAndLabels } from './state-and-labels.ts';
 
 /** A mirror that lacks a leg is not idle, so only a disk that was renamed waits that long. */
 const IDLE_LOOK_EVERY_MS = 6 * IDLE_BEAT_MS;
-
-const RELOAD_RETRY_MS = 1000;
 
 export class ActiveFileStore implements ActiveStore {
   readonly request: ActivationRequest;
@@ -124,29 +119,22 @@ export class ActiveFileStore implements ActiveStore {
       protections = findLabelled();
       if (protections !== labelled) await this.renewLabels();
     });
-    this.request.settings.onSet(async (key) => {
-      if (key !== 'checksums' || !this.#files.sums.isGivenUp) return;
-      this.#files.sums.retry();
-      await this.#changes.followSetting(key);
-    });
-    this.#files.sums.onGivenUp = (error) => {
-      host.serving.then(() => this.#dropSums(error)).catch(host.fail);
-    };
+    host.serving.then(() => this.#beginSums()).catch(host.fail);
     host.serving.then(() => this.#returnLegs()).catch(host.fail);
     host.serving.then(() => this.#returnDisks()).catch(host.fail);
     host.serving.then(() => this.#followWrites()).catch(host.fail);
     return null;
   }
 
-  /** The reload is refused during another change, and while a leg hangs. */
-  async #dropSums(error: MirrorError): Promise<void> {
+  /** A mirror that has started without checksums because their disk was full gets them when there is room. */
+  async #beginSums(): Promise<void> {
     const { sums } = this.#files;
-    const { status, action } = noSumsAttention(this.request.name, error);
-    this.#host.report(notice('checksums-lost', 'bad', status, { action: formatAdvice(action) }));
-    while (sums.isGivenUp && sums.isInUse && !this.#isStopping) {
-      await this.#changes.runAutomatic(() => this.#changes.reload());
-      if (sums.isInUse) await sleep(RELOAD_RETRY_MS, { ref: false });
-    }
+    const goesOn = (): boolean => !this.isReadOnly && !this.#isStopping && sums.error !== null;
+    if (!goesOn()) return;
+    await every(LEG_WATCH_EVERY_MS, goesOn, async () => {
+      if (sums.mayBegin(this.table.definition))
+        await this.#changes.runAutomatic(() => this.#changes.reload());
+    });
   }
 
   /** Without it, state that was copied hours before a crash would pass for that of the crash. */
@@ -232,13 +220,7 @@ export class ActiveFileStore implements ActiveStore {
       .catch(this.#host.fail);
   }
 
-  recorded({ event, fields: { error } }: EngineEvent): void {
-    if (event === 'checksums-failed' && isNoSpace(String(error))) {
-      const giveUp = async (): Promise<void> => {
-        if (!this.#isStopping) this.#files.sums.giveUp();
-      };
-      this.#files.inTurn(giveUp).catch(this.#host.fail);
-    }
+  recorded({ event }: EngineEvent): void {
     if (event === 'log-reattached') this.#files.isLogWritten = true;
   }
 

@@ -15,18 +15,21 @@ import { crc32 } from '../../io/block-sums.ts';
 import { BACKED_UP_BYTES_MAX } from '../../schema/backup.ts';
 import { changesHeader } from '../../schema/sums-header.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
-import { readSideFile } from '../../state-dir/side-file.ts';
+import { readSideFile, removeSideFile } from '../../state-dir/side-file.ts';
 import { upgradeEraTable } from '../../upgrade/backups.ts';
 import { versioned } from '../../upgrade/versioned.ts';
 import type { FileContent, FileKind } from './kept-file.ts';
 import { isLogRestored } from './restored-log.ts';
 
+const pathOf = (paths: StatePaths, name: string): string => filePath(paths, name, 'changes');
+
 const read = (paths: StatePaths, name: string): StoredSideFile | string =>
-  readSideFile(filePath(paths, name, 'changes'), versioned(FORMATS.changes, changesHeader));
+  readSideFile(pathOf(paths, name), versioned(FORMATS.changes, changesHeader));
 
 export const CHANGES_FILE: FileKind<ChangesStart> = {
-  file: 'changes',
   noun: 'backup checkpoints',
+  pathOf,
+  remove: (paths, name) => removeSideFile(pathOf(paths, name)),
   read,
   create({ name, sizeBytes }) {
     if (sizeBytes > BACKED_UP_BYTES_MAX) {

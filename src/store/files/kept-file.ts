@@ -4,7 +4,7 @@
  *   plan ─▶ open, before the state file names the activation ─▶ next table … ─▶ close
  *
  * If the file cannot be used, the mirror runs without it. The file is then removed, or its header
- * does not name this activation, so the next one discards it.
+ * does not name this activation, so the next one knows that it lacks writes.
  */
 
 import { command, step } from '../../core/advice.ts';
@@ -13,10 +13,9 @@ import type { ActivationPlan, PlanInput } from '../../engine/activation/activati
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { SideHeader } from '../../schema/sums-header.ts';
-import { filePath, type StatePaths } from '../../state-dir/paths.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
 import {
   isInPlace,
-  removeSideFile,
   type SideContent,
   SideDevices,
   writeSideFile,
@@ -24,8 +23,11 @@ import {
 
 /** What differs between the files. `Start` is what the engine worker gets. */
 export interface FileKind<Start, Content = FileContent<Start>> {
-  readonly file: 'sums' | 'changes';
   readonly noun: string;
+  pathOf(paths: StatePaths, name: string): string;
+  remove(paths: StatePaths, name: string): void;
+  /** The activation goes on without the file, which must not pass for current. Absent: it is removed. */
+  leave?(paths: StatePaths, name: string, activation: string): void;
   /** Throws for a file of a later version. */
   read(paths: StatePaths, name: string): unknown;
   /** `isBlank`: all legs read as zeroes. */
@@ -39,7 +41,9 @@ export interface FileKind<Start, Content = FileContent<Start>> {
 export interface FileContent<Start> {
   /** The keys of the header that only this kind has. */
   readonly format: object;
-  takeChanges(): SideContent;
+  /** The next activation must not take the content for current until this one is recorded. */
+  readonly isAdopted?: boolean;
+  takeChanges(file: string, definition: MirrorDefinition): SideContent;
   startWith(device: OpenDevice): Start;
   /** For a read-only mirror. Absent: the engine needs the file. */
   readonly inMemory?: Start;
@@ -55,7 +59,6 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
   readonly #kind: FileKind<Start, Content>;
   readonly #paths: StatePaths;
   readonly #name: string;
-  readonly #file: string;
   readonly #isReadOnly: boolean;
   readonly #isWanted: () => boolean;
   /** What the activation keeps, until `open`. */
@@ -74,7 +77,6 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
     this.#kind = kind;
     this.#paths = paths;
     this.#name = name;
-    this.#file = filePath(paths, name, kind.file);
     this.#isReadOnly = isReadOnly;
     this.#isWanted = isWanted;
   }
@@ -132,7 +134,7 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
     this.#resumed = null;
     if (this.error !== null) return;
     const { definition, stateFile } = input;
-    const previous = resumed && (stateFile?.activation ?? null);
+    const previous = resumed && !resumed.isAdopted ? (stateFile?.activation ?? null) : null;
     this.#start = this.#try(() => {
       if (!this.#isWanted()) return null;
       const content = resumed ?? this.#kind.create(definition, isEmpty(input));
@@ -140,7 +142,7 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
       return this.#use(definition, { activation, previous }, content, resumed === null);
     });
     // The header may already name this activation.
-    if (this.#start === null && !this.#isReadOnly) attempt(() => this.#remove());
+    if (this.#start === null && !this.#isReadOnly) this.#leave(activation);
   }
 
   /** For the first table. Called once, so that this thread does not keep the content. */
@@ -166,7 +168,7 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
       return this.#use(definition, { activation, previous: null }, content, true);
     });
     // Writes from now on would not reach a file whose header names this activation.
-    if (start === null) attempt(() => this.#remove(before?.device));
+    if (start === null) this.#leave(activation, before?.device);
     return start;
   }
 
@@ -174,12 +176,7 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
   close(): void {
     const inUse = this.#inUse;
     if (inUse === null || this.#isReadOnly || !isInPlace(inUse.device)) return;
-    attempt(() => writeSideFile(this.#file, { ...inUse.header, isOpen: false }));
-  }
-
-  /** While no engine runs. The next table does without the file, which stays as it is. */
-  protected leave(): void {
-    this.#inUse = null;
+    attempt(() => writeSideFile(inUse.device.path, { ...inUse.header, isOpen: false }));
   }
 
   release(): void {
@@ -187,26 +184,35 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
   }
 
   #use(
-    { uuid, sizeBytes }: MirrorDefinition,
+    definition: MirrorDefinition,
     { activation, previous }: Pick<SideHeader, 'activation' | 'previous'>,
     content: FileContent<Start>,
     isNew: boolean,
     open?: OpenDevice,
   ): Start {
+    const [{ uuid, sizeBytes }, file] = [definition, this.#kind.pathOf(this.#paths, this.#name)];
     const header = { ...content.format, uuid, activation, previous, isOpen: true, sizeBytes };
     // A file of a later version is not replaced.
     if (isNew) this.#kind.read(this.#paths, this.#name);
-    if (!this.#isReadOnly) writeSideFile(this.#file, header, content.takeChanges(), isNew);
-    const device = open ?? this.#devices.open(this.#file, this.#isReadOnly ? 'read' : 'write');
+    if (!this.#isReadOnly)
+      writeSideFile(file, header, content.takeChanges(file, definition), isNew);
+    const device = open ?? this.#devices.open(file, this.#isReadOnly ? 'read' : 'write');
     this.#inUse = { header, device };
     return content.startWith(device);
+  }
+
+  #leave(activation: string, device?: OpenDevice): void {
+    const { leave } = this.#kind;
+    const isKept = leave !== undefined && this.#isWanted();
+    if (isKept && attempt(() => leave(this.#paths, this.#name, activation)).ok) return;
+    attempt(() => this.#remove(device));
   }
 
   /** Throws for a file of a later version. `device`: it stays open, so its space is freed here. */
   #remove(device?: OpenDevice): void {
     this.#devices.truncate(device);
     this.#kind.read(this.#paths, this.#name);
-    removeSideFile(this.#file);
+    this.#kind.remove(this.#paths, this.#name);
   }
 
   #try<Result>(step: () => Result): Result | null {

@@ -1,192 +1,84 @@
 /**
- * NAME.sums of an activation (kept-file.ts). The mirror outlives its checksums: if the state directory
- * is nearly full, they are given up.
- *
- *   in use ─ no room ─▶ the file is emptied ─▶ the next table has no checksums
- *      ▲                                              │
- *      └─ an activation finds room for all of them, or `set checksums=on`
- *
- * An engine may go on using the emptied file, because a page counts only with its hash. Merely to stop
- * storing would leave old sums, which heal a block with its old data. The empty file records that they were
- * given up, and needs no space.
+ * The checksums of an activation (kept-file.ts). If their file cannot be used, the mirror runs without them.
+ * The file stays, and a later activation adopts it (engine/checksums/resume-sums.ts).
  */
 
-import { command, step } from '../../core/advice.ts';
-import { attempt, MirrorError } from '../../core/errors.ts';
-import { quoted } from '../../core/printable.ts';
-import { formatBytes } from '../../core/sizes.ts';
+import path from 'node:path';
+import { attempt } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
-import {
-  type ActivationPlan,
-  isOtherLog,
-  type PlanInput,
-} from '../../engine/activation/activation-plan.ts';
-import { hasRoom, readFreeSpace } from '../../io/files/spare-room.ts';
-import { statOf } from '../../io/identity/device-identity.ts';
+import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import { chooseJournalBytes } from '../../engine/checksums/journal/replay.ts';
+import { findRoom } from '../../io/files/spare-room.ts';
 import type { SumsStart } from '../../legs/sums-io.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
+import { isOfFullDisk } from '../../state-dir/file-errors.ts';
 import { TroubleFile } from '../../state-dir/health-file.ts';
-import { filePath } from '../../state-dir/paths.ts';
-import { readSums, spaceForSums } from '../../state-dir/read-sums.ts';
-import { areSumsGivenUp } from '../../state-dir/settings-file.ts';
-import { emptySideFile } from '../../state-dir/side-file.ts';
-import { replaceFile } from '../../state-dir/write-file.ts';
+import { hasSumsFile, sumsPath } from '../../state-dir/sums-place.ts';
 import { KeptFile } from './kept-file.ts';
-import { SUMS_FILE, type SumsContent } from './sums-file.ts';
-
-/** Enough for the files that an activation writes before it is confirmed. */
-const PREPARATION_BYTES = 256 * 1024;
+import { placeSums, SUMS_FILE, type SumsContent } from './sums-file.ts';
 
 export class KeptSums extends KeptFile<SumsStart, SumsContent> {
-  /** Called when the file was emptied under a running engine. */
-  onGivenUp: (error: MirrorError) => void = () => {};
   readonly #request: ActivationRequest;
-  readonly #file: string;
   readonly #isReadOnly: boolean;
-  #definition: MirrorDefinition;
-  #isGivenUp = false;
-  #isGivingUp = false;
 
+  /** Moves the file first, if its setting has changed. */
   constructor(request: ActivationRequest, definition: MirrorDefinition, isReadOnly: boolean) {
-    const { paths, name, settings } = request;
+    const { paths, name, settings, dryRun } = request;
     super(SUMS_FILE, paths, name, isReadOnly, () => settings.current.checksums);
     this.#request = request;
-    this.#file = filePath(paths, name, 'sums');
     this.#isReadOnly = isReadOnly;
-    this.#definition = definition;
+    if (isReadOnly || dryRun) return;
+    const moved = attempt(() => placeSums(paths, definition, settings.current['checksums-dir']));
+    if (!moved.ok) this.notes.push(`${name}: the checksums are not moved: ${moved.error.message}`);
   }
 
-  get isGivenUp(): boolean {
-    return this.#isGivenUp;
+  /** Between `plan` and `open`: the stored checksums lack no flushed write. */
+  get isCurrent(): boolean {
+    return this.resumed?.isAdopted === false;
   }
 
-  /** True if this activation gives up sums that are still stored, or has done so. */
-  get isGivingUp(): boolean {
-    return this.#isGivingUp;
-  }
-
-  /**
-   * Before an activation writes anything else. It may still be refused or declined, so the file is emptied only by
-   * `makeRoom`, unless not even the preparation could be written. Throws STATE_WRITE_FAILED for a repair by the sums.
-   */
-  planRoom(): void {
-    const { paths, settings, dryRun, trustsSums, source } = this.#request;
-    if (!settings.current.checksums || this.#isReadOnly) return;
-    const { name } = this.#definition;
-    const wasGivenUp = areSumsGivenUp(paths, name);
-    if (hasRoom(paths.stateDir, wasGivenUp ? spaceForSums(this.#definition) : 0)) return;
-    if (!attempt(() => readSums(paths, name)).ok) return;
-    if (trustsSums && source === null && !wasGivenUp) throw this.#noRoomForRepair();
-    this.#markGivenUp();
-    this.#isGivingUp = !wasGivenUp;
-    if (!dryRun && readFreeSpace(paths.stateDir).freeBytes < PREPARATION_BYTES) this.makeRoom();
-  }
-
-  /** Carries out what `planRoom` has decided. */
-  makeRoom(): void {
-    if (this.#isGivingUp && !areSumsGivenUp(this.#request.paths, this.#definition.name))
-      attempt(() => this.#empty());
-  }
-
-  /** For a write to the state directory that has found no space. False: there is nothing to free. */
-  giveUp(): boolean {
-    const wasGivenUp = this.#isGivenUp;
-    attempt(() => this.#end());
-    return this.#isGivenUp && !wasGivenUp;
-  }
-
-  /** Gives up the sums that are in use. Throws if they stay in their file. */
-  #end(): void {
-    if (!this.isInUse || this.#isReadOnly || this.#isGivenUp) return;
-    this.#empty();
-    this.onGivenUp(this.error as MirrorError);
-  }
-
-  /** The administrator wants them again. They stay given up while the disk is nearly full. */
-  retry(): void {
-    if (!this.isInUse && hasRoom(this.#request.paths.stateDir, 0)) this.#isGivenUp = false;
+  /** True if a full disk has prevented new checksums, and now has room for their journal. */
+  mayBegin({ sizeBytes }: MirrorDefinition): boolean {
+    const { paths, name } = this.#request;
+    if (this.error === null || !isOfFullDisk(this.error) || hasSumsFile(paths, name)) return false;
+    return findRoom(path.dirname(sumsPath(paths, name))) > 2 * chooseJournalBytes(sizeBytes);
   }
 
   override plan(input: PlanInput, plan: ActivationPlan): void {
-    if (this.#isGivenUp) this.notes.push(`${input.definition.name}: ${this.#describeEnd()}`);
-    else super.plan(input, plan);
+    // The owner wants to see what that leg has, and not what the other legs have instead.
+    if (this.#isReadOnly && input.source !== null) return;
+    super.plan(input, plan);
+    const reason = this.resumed?.adoptedBecause;
+    if (reason === undefined) return;
+    const text = `the checksums are compared with the legs before they count, because ${reason}`;
+    this.notes.push(`${input.definition.name}: ${text}`);
   }
 
   /** Records a loss before the state file forgets that there were checksums. */
   override open(input: PlanInput, activation: string): void {
-    const { stateFile, source, definition } = input;
-    const isIntended =
-      source !== null || definition.logIntent !== null || isOtherLog(input, stateFile);
-    const reason = this.discardedBecause;
-    if (stateFile?.hasSums && reason !== null && !isIntended) {
-      this.#recordLoss(
-        `the checksums were lost, because ${reason}; new ones are computed from the legs as they are now`,
-      );
-    }
+    const [reason, table] = [this.discardedBecause, this.resumed?.table];
+    const computed = 'new ones are computed from the legs as they are now';
+    if (input.stateFile?.hasSums && reason !== null)
+      this.#recordLoss(`the checksums were lost, because ${reason}; ${computed}`);
+    else if (table?.content.directory.hasLostSectors || table?.isDamaged)
+      this.#recordLoss(`some checksums were lost, because their file is damaged; ${computed}`);
     super.open(input, activation);
   }
 
+  /** Only an activation can adopt a file that was left out, so a new one must not replace it. */
   override next(
     definition: MirrorDefinition,
     activation: string,
     isStored = false,
   ): SumsStart | 'same' | null {
-    this.#definition = definition;
-    this.#isGivenUp &&= this.#request.settings.current.checksums;
-    if (!this.#isGivenUp) return super.next(definition, activation, isStored);
-    this.#leaveEmpty();
-    return null;
-  }
-
-  override close(): void {
-    if (this.#isGivenUp) this.#leaveEmpty();
-    else super.close();
-  }
-
-  /** The engine has stopped, and may have stored pages since the file was emptied. */
-  #leaveEmpty(): void {
-    if (this.isInUse) attempt(() => emptySideFile(this.#file));
-    this.leave();
-  }
-
-  /** Throws if the file cannot be emptied, or is of a later version. */
-  #empty(): void {
-    readSums(this.#request.paths, this.#definition.name);
-    if (statOf(this.#file) === null) replaceFile(this.#file, '');
-    else emptySideFile(this.#file);
-    this.#markGivenUp();
-    this.#recordLoss(this.#describeEnd());
-  }
-
-  #markGivenUp(): void {
-    const { name } = this.#definition;
-    const directory = quoted(this.#request.paths.stateDir);
-    const need = formatBytes(spaceForSums(this.#definition));
-    const hint = [
-      step(
-        `free space in ${directory}, where they need up to ${need}, then: `,
-        command`mirrorctl set ${name} checksums=on`,
-      ),
-    ];
-    const message = `the file system of ${directory} was nearly full`;
-    const facts = { path: this.#file, isGivenUp: true };
-    this.error = new MirrorError('STATE_WRITE_FAILED', message, facts, hint);
-    this.#isGivenUp = true;
-  }
-
-  #noRoomForRepair(): MirrorError {
-    const directory = quoted(this.#request.paths.stateDir);
-    const message = `the file system of ${directory} is nearly full, so the checksums could not be kept for the repair`;
-    const hint = [step(`free space in ${directory}, and repeat the command`)];
-    return new MirrorError('STATE_WRITE_FAILED', message, { path: this.#file }, hint);
-  }
-
-  #describeEnd(): string {
-    return `the checksums were given up, because ${this.error?.message}`;
+    const { paths, name, settings } = this.#request;
+    const isLeftOut = !this.isInUse && this.error !== null && hasSumsFile(paths, name);
+    if (isLeftOut && settings.current.checksums) return null;
+    return super.next(definition, activation, isStored);
   }
 
   #recordLoss(text: string): void {
-    if (this.#isReadOnly) return;
-    new TroubleFile(this.#request.paths, this.#definition.name).recordLostSums(text);
+    const { paths, name } = this.#request;
+    if (!this.#isReadOnly) new TroubleFile(paths, name).recordLostSums(text);
   }
 }

@@ -38,7 +38,8 @@ export function orderSumsCheck(
   const unsummed = bytesIn(findUnsummed(paths, input, plan, sums));
   const lacksSums = unsummed > UNSUMMED_SHARE_MAX * definition.sizeBytes;
   const hasCrashed = stateFile?.open === true;
-  const isRescued = hasCrashed && plan.damage.some((one) => one.isRescued);
+  const isAdopted = sums.resumed?.adoptedBecause !== undefined;
+  const isRescued = (hasCrashed || isAdopted) && plan.damage.some((one) => one.isRescued);
   const isOutdated = hasCrashed || (lacksSums && sums.isLost);
   const { regionCount } = plan.geometry;
   const check = chooseCheck(report, regionCount, lacksSums || isRescued, isOutdated);

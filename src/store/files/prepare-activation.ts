@@ -1,6 +1,6 @@
 /**
  * Prepares the activation of a mirror whose facts are in files. Writes nothing, except to the state
- * file if a leg has lost data or was touched, the new names of disks, and to make room on a full disk:
+ * file if a leg has lost data or was touched, the new names of disks, and to move the checksums:
  *
  *   read definition and state file ─▶ open legs and log ─▶ recognize the legs ─▶ plan
  */
@@ -119,7 +119,7 @@ export async function prepareActivation(
     refuseWithoutSource(input, usable.plan, missing, request.degraded);
     const plan = planSums(request.paths, input, usable.plan, sums);
     const clients = new KnownClients(request.paths, definition, isReadOnly, gapOf(input, plan));
-    const { answer, loss } = askLastCopies(request, definition, plan);
+    const { answer, loss } = askLastCopies(request, definition, plan, sums);
     const checks = isReadOnly ? null : planChecks(request.paths, input, plan, sums);
     const hasSums = sums.resumed !== null;
     const described = describeActivation(definition, plan, isReadOnly, missing, hasSums);
@@ -128,9 +128,8 @@ export async function prepareActivation(
       loss: joinLosses(loss, formatLosses(losses), clients.question),
       isSourceAmbiguous: plan.isSourceAmbiguous,
       acquire: async () => {
-        sums.makeRoom();
         if (newLog !== null) devices.push(...openNewLog(definition, newLog, isReadOnly));
-        if (mayWrite) await overruleServer(input, devices);
+        if (mayWrite && !sums.isCurrent) await overruleServer(input, devices);
         takeOver(plan);
         clients.commit();
         checks?.store();
@@ -168,8 +167,9 @@ function planSums(
   sums: KeptSums,
 ): ActivationPlan {
   sums.plan(input, plan);
-  const { table, doubt } = sums.resumed ?? {};
-  return table && doubt ? withRescuedLegs(paths, input, plan, { table, doubt }) : plan;
+  const { resumed } = sums;
+  if (resumed?.doubt === undefined) return plan;
+  return withRescuedLegs(paths, input, plan, { ...resumed, doubt: resumed.doubt });
 }
 
 /** The server of a named source would go on rejecting the blocks that were changed behind it. */
@@ -190,10 +190,7 @@ function planChecks(
   plan: ActivationPlan,
   sums: KeptSums,
 ): NonNullable<ReturnType<typeof planComparison>> {
-  // A mirror that has already run without them recovers like any other.
-  const hadSums = !sums.isGivenUp || sums.isGivingUp || input.stateFile?.hasSums === true;
-  const hasLostSums = sums.isLost && hadSums;
-  const comparison = planComparison(paths, input, plan, hasLostSums);
+  const comparison = planComparison(paths, input, plan, sums.isLost);
   return {
     notes: comparison?.notes ?? [],
     store: () => {
@@ -251,8 +248,10 @@ function askLastCopies(
   { logIntent, settings, readOnly }: ActivationRequest,
   definition: MirrorDefinition,
   plan: ActivationPlan,
+  sums: KeptSums,
 ): { readonly answer: Answer<'activate'>; readonly loss: string | null } {
-  const dropsSums = logIntent !== null && settings.current.checksums;
+  // With an incomplete journal, no stale leg wins by matching.
+  const dropsSums = logIntent !== null && settings.current.checksums && !sums.isCurrent;
   const copies = recordedCopies(definition, plan.stateFile);
   const answer = findLastCopies(copies, { change: 'activate', plan, dropsSums });
   const mixture = plan.isSourcePartial ? describePartial(plan.sourcePath) : null;
@@ -280,10 +279,8 @@ function createSideFiles(
   isReadOnly: boolean,
 ): Pick<StateAndLabels, 'sums' | 'changes'> {
   const { paths, name, settings } = request;
-  const sums = new KeptSums(request, definition, isReadOnly);
-  sums.planRoom();
   return {
-    sums,
+    sums: new KeptSums(request, definition, isReadOnly),
     changes: new KeptFile(CHANGES_FILE, paths, name, isReadOnly, () => settings.current.backups),
   };
 }

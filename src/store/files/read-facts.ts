@@ -140,7 +140,7 @@ async function readAsDefined(
     readSums: () => {
       if (touched?.sums) return touched.sums;
       if (!read.ok) return read.error.message;
-      // Each option that overrules a refusal discards them.
+      // What they are worth depends on the option that overrules the refusal.
       if (!plan.ok) {
         return [plan.error.detailAbout('mirror'), plan.error.hint].filter(Boolean).join('; ');
       }

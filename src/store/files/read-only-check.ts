@@ -19,8 +19,9 @@ import type { OpenDevice } from '../../io/open/open-device.ts';
 import { closeDevices, missingDevice, openDevices } from '../../io/open/open-device.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
-import { filePath, type StatePaths } from '../../state-dir/paths.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
 import { recordDamage } from '../../state-dir/state-file.ts';
+import { sumsPath } from '../../state-dir/sums-place.ts';
 
 const IO: IoOptions = {
   ...{ backend: 'fs', direct: false, timeoutMs: IO_TIMEOUT_MS },
@@ -60,7 +61,7 @@ export async function checkReadOnly(
 
 /** The sums of a new mirror need no file, because they are all blank. */
 function openSums(paths: StatePaths, { definition }: ActiveTable): OpenDevice {
-  const path = filePath(paths, definition.name, 'sums');
+  const path = sumsPath(paths, definition.name);
   if (!existsSync(path)) return { ...missingDevice(path), isWritable: false };
   const whole = { offsetBytes: byteCount(0), lengthBytes: null };
   return openDevices([{ role: 'log', path, access: 'read', ...whole }])[0] as OpenDevice;

@@ -77,7 +77,9 @@ export class TableReloader {
     }
     let next: ActiveTable;
     try {
-      planned.refuseFurtherLoss((await host.snapshot()).legs.map(({ damage }) => damage));
+      const { legs, sums } = await host.snapshot();
+      planned.refuseFurtherLoss(legs.map(({ damage }) => damage));
+      if (change.change === 'resize' && sums?.isVoid) throw unstoredSumsError(before.definition);
       // The primary may have changed since the plan.
       const definition = changeDefinition(before.definition, change, adjust(suspended));
       next = createNextTable(moved, definition, planned.devices);
@@ -197,7 +199,7 @@ export class TableReloader {
   /** Loads `next`. False if the log could not be written; the state file then says so. */
   async #resume(before: ActiveTable, next: ActiveTable, comparesCopies = false): Promise<boolean> {
     const host = this.#host;
-    const areStored = (await host.snapshot()).sums?.failure === null;
+    const areStored = (await host.snapshot()).sums?.isVoid !== true;
     this.#retireDevices(before, next);
     this.#files.table = next;
     this.#files.stateFile = matchLegs(next.definition, this.#files.stateFile);
@@ -307,6 +309,13 @@ export class TableReloader {
   #identityOf(table: ActiveTable, leg: number): string | null {
     return this.#files.isAbsent(leg, table) ? null : this.#files.heldLeg(leg, table).identity();
   }
+}
+
+/** The checksums for the new size are made from their file. */
+function unstoredSumsError({ name }: MirrorDefinition): MirrorError {
+  const message = `${name} cannot be resized while its checksums cannot be stored`;
+  const hint = `to see why: mirrorctl status ${name}`;
+  return new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 
 function overtakenError({ name }: MirrorDefinition): MirrorError {

@@ -4,11 +4,18 @@
  *
  * - An image file was modified long after the last write to the checksums, the state file and the log.
  * - The first megabyte, where most file systems note that they were mounted, fails its checksums although
- *   no write was under way there.
+ *   no write was under way there. Checksums that may be old show that only if another leg matches them.
  *
  * Healing would undo that work, so it stops until the owner decides, or a check finds nothing wrong.
  */
-import { type ByteRange, overlaps, unitsOf } from '../../core/byte-ranges.ts';
+import {
+  type ByteRange,
+  type ByteRanges,
+  commonBytes,
+  joinRanges,
+  overlaps,
+  unitsOf,
+} from '../../core/byte-ranges.ts';
 import { attempt } from '../../core/errors.ts';
 import { UNKNOWN_SUM } from '../../core/sums.ts';
 import { legIndex } from '../../core/units.ts';
@@ -26,6 +33,7 @@ import { doubtedBytes, NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
+import { sumsPath } from '../../state-dir/sums-place.ts';
 
 const HEAD_BYTES = 1024 * 1024;
 /** A power cut can lose the latest times of modification, and a copy takes a moment to reach the log. */
@@ -37,18 +45,32 @@ export function withRescuedLegs(
   plan: ActivationPlan,
   sums: ResumedSums,
 ): ActivationPlan {
-  if (plan.crash?.isLast !== true) return plan;
-  const intact = findIntactLegs(plan);
-  const damage = input.definition.legs.map((place, leg) => {
-    const record = plan.damage[leg] ?? NO_DAMAGE;
+  const [hasCrashed, isAdopted] = [plan.crash?.isLast === true, sums.adoptedBecause !== undefined];
+  if (!hasCrashed && !isAdopted) return plan;
+  // A log that is accepted leaves no leg intact.
+  const complete = (plan.stateFile?.legs ?? []).flatMap(({ missesSince }, leg) =>
+    missesSince === null && !plan.blank.includes(legIndex(leg)) ? legIndex(leg) : [],
+  );
+  const intact = isAdopted && !plan.isNamed ? complete : findIntactLegs(plan);
+  const failing = input.definition.legs.map((place, leg) => {
     if (isNbdUri(place.path) || isMissing(input.found[leg]) || !intact.includes(legIndex(leg)))
-      return record;
-    const ignored = [...sums.doubt.undecided, ...doubtedBytes(record), ...plan.lost];
-    const failsHead = attempt(() => findFailingBlocks(place, sums));
-    const isChanged =
-      failsHead.ok &&
-      failsHead.value.some((block) => !ignored.some((one) => overlaps([one], block)));
-    return isChanged || isModifiedLater(paths, input, place)
+      return null;
+    const blocks = attempt(() => findFailingBlocks(place, sums));
+    return joinRanges(blocks.ok ? blocks.value : []);
+  });
+  const onAllLegs = failing.reduce<ByteRanges>(
+    (common, own) => commonBytes(common, own ?? common),
+    [{ offset: 0, length: HEAD_BYTES }],
+  );
+  const explained = isAdopted ? [...onAllLegs, ...sums.table.openRanges] : sums.doubt.undecided;
+  const damage = input.definition.legs.map((place, leg) => {
+    const [record, own] = [plan.damage[leg] ?? NO_DAMAGE, failing[leg]];
+    if (own == null) return record;
+    const ignored = joinRanges([...explained, ...doubtedBytes(record), ...plan.lost]);
+    const { blockBytes } = sums.table.layout;
+    const blocks = own.flatMap((range) => [...unitsOf(range, blockBytes)]);
+    const isChanged = blocks.some((block) => !overlaps(ignored, block));
+    return isChanged || (hasCrashed && isModifiedLater(paths, input, place))
       ? { ...record, isRescued: true }
       : record;
   });
@@ -60,9 +82,7 @@ function isModifiedLater(
   { definition, log }: PlanInput,
   leg: LegPlace,
 ): boolean {
-  const files = (['sums', 'stateFile'] as const).map((file) =>
-    filePath(paths, definition.name, file),
-  );
+  const files = [sumsPath(paths, definition.name), filePath(paths, definition.name, 'stateFile')];
   const own = [...files, log?.path ?? ''].map(statOf);
   const image = statOf(leg.path);
   if (!image?.isFile() || !own.every((stat) => stat?.isFile())) return false;

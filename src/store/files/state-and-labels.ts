@@ -34,7 +34,6 @@ import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { formatProtections, VOID_JOURNAL } from '../../schema/settings/protections.ts';
 import { flushedHead, withHead } from '../../schema/stamp-notes.ts';
 import { writeDefinition } from '../../state-dir/definition-file.ts';
-import { isOfFullDisk } from '../../state-dir/file-errors.ts';
 import { thawed } from '../../state-dir/frozen-directory.ts';
 import { TroubleFile } from '../../state-dir/health-file.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
@@ -271,15 +270,8 @@ export class StateAndLabels {
 
   writeStateFile(stateFile: StateFile): void {
     const logTrusted = stateFile.logTrusted && this.isLogWritten;
-    const write = (): void => {
-      const hasSums = (this.sums.isInUse && !this.sums.isGivenUp) || undefined;
-      writeStateFile(this.paths, this.table.definition.name, { ...stateFile, logTrusted, hasSums });
-    };
-    const written = attempt(write);
-    if (!written.ok) {
-      if (!isOfFullDisk(written.error) || !this.sums.giveUp()) throw written.error;
-      write();
-    }
+    const hasSums = this.sums.isInUse || undefined;
+    writeStateFile(this.paths, this.table.definition.name, { ...stateFile, logTrusted, hasSums });
     this.stateFile = stateFile;
   }
 

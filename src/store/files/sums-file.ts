@@ -1,19 +1,24 @@
 /** What activations and commands do with STATE_DIR/NAME.sums, the checksums of a mirror. */
 
+import path from 'node:path';
 import { type ByteRanges, commonBytes, NO_BYTES } from '../../core/byte-ranges.ts';
 import { attempt } from '../../core/errors.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import type { Doubt, ResumedSums, SumsFacts } from '../../engine/checksums/resume-sums.ts';
-import { NO_DOUBT, resizeSums, resumeSums } from '../../engine/checksums/resume-sums.ts';
+import { NO_DOUBT, resizeSums, resumeSums, withDoubt } from '../../engine/checksums/resume-sums.ts';
 import { StoredTable } from '../../engine/checksums/stored-table.ts';
 import { crc32 } from '../../io/block-sums.ts';
 import type { SumsStart } from '../../legs/sums-io.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
+import type { StateFile } from '../../schema/recorded-state.ts';
 import { refuseUnfit } from '../../schema/settings/setting-rules.ts';
-import { SUMS_SCHEMA } from '../../schema/sums-header.ts';
-import { filePath, type StatePaths } from '../../state-dir/paths.ts';
+import { SUMS_SCHEMA, type SumsHeader } from '../../schema/sums-header.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
 import { newLayout, readSums } from '../../state-dir/read-sums.ts';
-import { removeSideFile, writeSideFile } from '../../state-dir/side-file.ts';
+import { writeSideFile } from '../../state-dir/side-file.ts';
+import { writeStateFile } from '../../state-dir/state-file.ts';
+import { moveSums, removeSums, sumsPath } from '../../state-dir/sums-place.ts';
+import { hasDisk, withReservation } from '../../state-dir/sums-space.ts';
 import { type FileContent, type FileKind, isEmpty } from './kept-file.ts';
 import { isLogRestored } from './restored-log.ts';
 
@@ -40,39 +45,98 @@ export function shrinkSums(paths: StatePaths, name: string, sizeBytes: number): 
   if (typeof stored === 'string' || stored.header.sizeBytes <= sizeBytes) return;
   const before = stored.readTable();
   const table = resizeSums(before, sizeBytes);
-  const file = filePath(paths, name, 'sums');
-  // A new journal would not show that the old one has lost records.
-  if (typeof table === 'string' || stored.isCopy || before.isDamaged) removeSideFile(file);
-  else
-    writeSideFile(file, { ...stored.header, sizeBytes, journal: table.place }, table.takeChanges());
+  // Neither a new header nor a new journal would show that the old ones lack records.
+  const names = stored.isCopy || before.isDamaged ? OF_NO_ACTIVATION : {};
+  const header = { ...stored.header, ...names, sizeBytes, journal: table.place };
+  writeSideFile(sumsPath(paths, name), header, table.takeChanges());
 }
 
-export interface SumsContent extends FileContent<SumsStart>, Partial<Pick<ResumedSums, 'doubt'>> {
+const OF_NO_ACTIVATION = { activation: 'none', previous: null };
+
+/** The data may change without the checksums, or has done so. The next activation adopts them. */
+export function outdateSums(paths: StatePaths, name: string): void {
+  const stored = readSums(paths, name);
+  if (typeof stored === 'string') return;
+  writeSideFile(sumsPath(paths, name), { ...stored.header, ...OF_NO_ACTIVATION });
+}
+
+/**
+ * Makes `table`, whose content is at `sumsPath`, that of an inactive mirror. It may be longer than the mirror.
+ * Throws a `FileError`.
+ */
+export function storeAdopted(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  stateFile: StateFile,
+  table: StoredTable,
+  doubt: Doubt,
+): void {
+  const { name, uuid, sizeBytes } = definition;
+  const undecided = commonBytes(doubt.undecided, [{ offset: 0, length: sizeBytes }]);
+  if (undecided.length > 0)
+    writeStateFile(paths, name, withDoubt(stateFile, { ...doubt, undecided }));
+  const header: SumsHeader = {
+    schema: SUMS_SCHEMA,
+    uuid,
+    activation: stateFile.activation,
+    previous: null,
+    isOpen: false,
+    sizeBytes: table.layout.sizeBytes,
+    pageBytes: table.layout.pageBytes,
+    journal: table.place,
+  };
+  writeSideFile(sumsPath(paths, name), header, table.takeChanges());
+  shrinkSums(paths, name, sizeBytes);
+}
+
+/** For the setting `checksums-dir`. By the uuid, an `import` finds the file after the loss of the system disk. */
+export const sumsFileIn = (directory: string | null, { uuid }: MirrorDefinition): string | null =>
+  directory === null ? null : path.join(directory, `${uuid}.sums`);
+
+/** As `moveSums`. */
+export function placeSums(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  directory: string | null,
+): void {
+  moveSums(paths, definition.name, sumsFileIn(directory, definition));
+}
+
+export interface SumsContent
+  extends FileContent<SumsStart>,
+    Partial<Pick<ResumedSums, 'doubt' | 'adoptedBecause'>> {
   readonly table: StoredTable;
 }
 
 export const SUMS_FILE: FileKind<SumsStart, SumsContent> = {
-  file: 'sums',
   noun: 'checksums',
+  pathOf: sumsPath,
+  remove: removeSums,
+  leave(paths, name, activation) {
+    const stored = readSums(paths, name);
+    if (typeof stored === 'string') removeSums(paths, name);
+    else if (stored.header.activation === activation) outdateSums(paths, name);
+  },
   read: readSums,
-  create: (definition, isBlank) => contentOf(newTable(definition, isBlank)),
+  create: (definition, isBlank) => contentOf({ table: newTable(definition, isBlank) }),
   resume(paths, input, plan) {
     const resumed = resumeStored(paths, input, plan);
-    return typeof resumed === 'string' ? resumed : contentOf(resumed.table, resumed.doubt);
+    return typeof resumed === 'string' ? resumed : contentOf(resumed);
   },
   resize(paths, { name, sizeBytes }) {
     const stored = readSums(paths, name);
-    const resized = typeof stored === 'string' ? stored : resizeSums(stored.readTable(), sizeBytes);
-    return typeof resized === 'string' ? null : contentOf(resized);
+    if (typeof stored === 'string') return null;
+    return contentOf({ table: resizeSums(stored.readTable(), sizeBytes) });
   },
 };
 
-function contentOf(table: StoredTable, doubt?: Doubt): SumsContent {
+function contentOf(sums: Pick<SumsContent, 'table' | 'doubt' | 'adoptedBecause'>): SumsContent {
+  const { table, doubt } = sums;
   return {
-    table,
-    ...(doubt && { doubt }),
+    ...sums,
+    isAdopted: sums.adoptedBecause !== undefined || doubt?.isIncomplete === true,
     format: { schema: SUMS_SCHEMA, pageBytes: table.layout.pageBytes, journal: table.place },
-    takeChanges: () => table.takeChanges(),
+    takeChanges: (file, { legs }) => withReservation(file, table, hasDisk(legs)),
     startWith: (device) => ({ device, data: table.data, doubt }),
   };
 }

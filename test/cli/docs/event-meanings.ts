@@ -65,7 +65,10 @@ export const EVENTS: readonly EventRow[] = [
     'the dirty log, the state file or the checksums cannot be written',
   ],
   [['log-reattached', 'state-written', 'checksums-written'], 'they can be written again'],
-  [['checksums-lost'], 'the checksums were discarded, because the state directory is nearly full'],
+  [
+    ['checksums-lost'],
+    'some blocks lost their checksums, because their file was damaged, full or unwritable',
+  ],
   [
     ['recovery-started', 'recovery-paused', 'recovery-resumed', 'recovery-throttled', 'in-sync'],
     'the course of recovery; `in-sync` comes when the copies are flushed',

@@ -18,7 +18,7 @@ that cannot be ruled out. For a leg, \`works\` is \`null\` if only a silent daem
 is a code for what is wrong, such as \`gone\`, \`failed\` or \`disconnected\`. Its \`data\` is \`complete\`,
 \`partial\` (it lacks writes), \`damaged\` or \`unknown\`.
 
-\`obstacles\` is present only if alerts or backups are on but
+\`obstacles\` is present only if checksums, alerts or backups are on but
 [would not help](guide.md#see-what-protects-a-mirror). Each has its \`protection\`, a \`text\` and a
 \`remedy\`.
 

@@ -86,14 +86,18 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
     remedy: 'Run `mirrorctl check m0 --repair`.',
   },
   'checksums-unwritable': {
-    remedy: 'Make the state directory writable, or free space there.',
+    remedy:
+      'Make the state directory writable, free space there, or [move the checksums](repairing.md#keep-the-checksums-on-another-disk).',
+  },
+  'checksums-unreadable': {
+    remedy:
+      'If their disk works again, run `mirrorctl check m0`. Otherwise [move the checksums](repairing.md#keep-the-checksums-on-another-disk).',
   },
   'rollback-unfinished': {
     remedy: 'Repeat the `backup rollback` that `status` prints, or roll back to another backup.',
   },
   'checksums-missing': {
-    remedy:
-      'Remove the cause that `status` names, then run `mirrorctl set m0 checksums=on`, or the commands that it prints.',
+    remedy: 'Remove the cause that `status` names, then run the commands that it prints.',
   },
   'backups-failed': {
     remedy:

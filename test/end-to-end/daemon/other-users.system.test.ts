@@ -92,7 +92,7 @@ testUnless(reasonAgainst('test', '-x', MIRRORCTL) ?? reasonAgainst(process.execP
     rmSync(login.XDG_RUNTIME_DIR, { recursive: true });
     expect(await user(login, 'backup create m backups')).toContain('1 backup');
     expect(await user({}, 'deactivate m')).toContain('m is deactivated');
-    expect(await user({}, 'log edit m --set-dirty 0 --dry-run')).toContain('discard the checksums');
+    expect(await user({}, 'log edit m --set-dirty 0 --dry-run')).toContain('discard the backup');
 
     expect(await user({}, 'activate m --detach')).toContain(`${HOME}/state/mirrorctl/run/m.nbd`);
     expect(await user(login, 'status m')).toMatch(/state: OK.*nbd\+unix/s);

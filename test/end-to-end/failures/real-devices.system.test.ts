@@ -125,7 +125,7 @@ describe('a file system that is full', () => {
       const directory = scratchDirectory();
       const legs = [0, 1].map((leg) => makeFile(path.join(directory, `${leg}.img`), SIZE, 'zero'));
       const mirror = new ScratchMirror(directory, legs, path.join(small, 'state'));
-      // Checksums would give up their space for the state file.
+      // Checksums would not fit.
       await mirror.do(
         'create',
         'm',

@@ -2,6 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { endOf } from '../../../src/core/byte-ranges.ts';
 import { UNKNOWN_SUM } from '../../../src/core/sums.ts';
 import { olderCandidates } from '../../../src/engine/checksums/journal/block-history.ts';
+import { StoredTable } from '../../../src/engine/checksums/stored-table.ts';
+import { crc32 } from '../../../src/io/block-sums.ts';
 import {
   BLOCK,
   BLOCKS,
@@ -197,7 +199,7 @@ describe('a journal whose file cannot be written', () => {
 
   test('is recorded as void, lets writes go on, and stores them when the file works again', () => {
     const { open, expected } = failing(100);
-    expect([open.voidRecords, open.table.journal.lacksRoom]).toEqual([[true], true]);
+    expect(open.voidRecords).toEqual([true]);
     expect(open.wait(5_000).sumsOf(WHOLE)).toEqual(expected);
     open.writeOutcome = 'ok';
     expect(open.wait(2_000).voidRecords).toEqual([true, false]);
@@ -212,6 +214,34 @@ describe('a journal whose file cannot be written', () => {
     expect(open.wait(5_000).voidRecords).toEqual([true, false]);
     expect(sumsIn(replay(open.file))).toEqual(expected.fill(UNKNOWN_SUM, 8));
   });
+});
+
+test('a file that may not grow keeps its pages, and loses only new ones', () => {
+  const client = new Client().write(2 * PER_LAP, 16);
+  const { open, expected } = client;
+  open.wait(1_000).table.file.roomBytes = 0;
+  client.write(BLOCKS);
+  for (let round = 0; round < 40; round += 1) client.write(2 * PER_SECTOR, 8).open.wait(100);
+  expect([open.voidRecords, open.table.file.lacksRoom]).toEqual([[], true]);
+  expect(sumsIn(replay(open.file))).toEqual(expected.fill(UNKNOWN_SUM, 16));
+  expect(open.sumsOf(WHOLE)).toEqual(expected);
+});
+
+test('a table that outgrows its directory merges its pages, and keeps their sums', () => {
+  const layout = { sizeBytes: 2 ** 22, blockBytes: BLOCK, pageBytes: 128 * BLOCK };
+  const open = new TableInFile(fileOf(StoredTable.create(layout, crc32, true)));
+  const expected: number[] = Array(1024).fill(0);
+  // Pages 0 to 5 are stored and have records, and the others stay blank.
+  for (let sum = 1; sum < 8_000; sum += 1) {
+    const block = (sum * 37) % 768;
+    open.write({ offset: block * BLOCK, length: BLOCK }, [sum]);
+    expected[block] = sum;
+  }
+  const { directory } = open.table.content;
+  expect([directory.isStored(5), directory.isBlank(6)]).toEqual([true, true]);
+  const grown = replay(open.file).rewritten(2 ** 41 + 2 ** 20);
+  expect(grown.layout.pageBytes).toBe(2 ** 21);
+  expect([0, 1].flatMap((page) => [...grown.readPage(page)])).toEqual(expected);
 });
 
 describe.each([

@@ -81,3 +81,13 @@ test.each([
   const [expected, contents, wrong, verdict] = row;
   expect(judge(expected, contents, { damage: named(wrong) })).toBe(verdict);
 });
+
+test.each([
+  ['bb', 'sum b'],
+  ['ba', 'checksum 0<1, sum a'],
+  ['bc', 'disputed, no sum'],
+  ['bba', 'disputed, no sum'],
+])('a sum of a that may be old, with the legs %s in sync, gives: %s', (contents, verdict) => {
+  const adopted = { undecided: [{ offset: 0, length: 4096 }], isIncomplete: true };
+  expect(judge('a', contents, adopted)).toBe(verdict);
+});

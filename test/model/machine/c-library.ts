@@ -15,6 +15,7 @@ const BLKDISCARD = 0x1277;
 const F_OFD_GETLK = 36;
 const [F_RDLCK, F_WRLCK, F_UNLCK] = [0, 1, 2];
 const [SEEK_SET, SEEK_END, SEEK_DATA] = [0, 2, 3];
+const FALLOC_FL_KEEP_SIZE = 0x01;
 const FALLOC_FL_PUNCH_HOLE = 2;
 const POSIX_FADV_DONTNEED = 4;
 const IPPROTO_TCP = 6;
@@ -51,6 +52,7 @@ function callsOnData(kernel: Kernel, pointed: (address: bigint) => ArrayBufferVi
     },
     fallocate(fd: number, mode: number, position: number, length: number): number {
       const { file } = kernel.opened(fd);
+      if (mode === FALLOC_FL_KEEP_SIZE) return kernel.allocate(file, position, length);
       kernel.willChange();
       if (mode & FALLOC_FL_PUNCH_HOLE) file.punchHole(position, length);
       else file.write(new Uint8Array(length), position, true);

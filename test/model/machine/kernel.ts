@@ -240,9 +240,15 @@ export class Kernel {
     return file;
   }
 
+  /** As `require`, but returns a symbolic link itself. */
+  requireEntry(name: string): File {
+    const entry = this.findEntry(name);
+    return entry?.target ? entry : this.require(name);
+  }
+
   /** The file, and all that it contains if it is a directory. */
   treeAt(name: string): Files {
-    const [top, file] = [this.resolve(name), this.require(name)];
+    const [top, file] = [this.resolve(name), this.requireEntry(name)];
     if (file.kind !== 'directory') return new Map([[top, file]]);
     return new Map([...this.files].filter(([one]) => `${one}/`.startsWith(`${top}/`)));
   }
@@ -271,7 +277,7 @@ export class Kernel {
   }
 
   unlink(name: string): void {
-    const file = this.require(name);
+    const file = this.requireEntry(name);
     this.refuseReadOnly(name);
     this.willChangeNames(name);
     file.nlink -= 1;
@@ -395,6 +401,16 @@ export class Kernel {
     const pages = unitsIn(position, position + length, PAGE);
     const holes = pages.filter((page) => !file.allocated.has(page));
     if (holes.length > space.freePages) throw systemError('ENOSPC');
+  }
+
+  /** Gives the holes of the range their space, and changes neither size nor content. */
+  allocate(file: File, position: number, length: number): number {
+    file.requireDisk();
+    const pages = unitsIn(position, position + length, PAGE);
+    if (file.isFull && pages.some((page) => !file.allocated.has(page))) throw systemError('ENOSPC');
+    this.#requireSpace(file, position, length);
+    for (const page of pages) file.allocated.add(page);
+    return 0;
   }
 
   #refuseReadOnlyFile(file: File): void {

@@ -210,8 +210,8 @@ function callsOnNames(kernel: Kernel) {
 function callsThatRemoveNames(kernel: Kernel) {
   return {
     rename(from: string, to: string): void {
-      const file = kernel.require(from);
-      const replaced = kernel.find(to);
+      const file = kernel.requireEntry(from);
+      const replaced = kernel.findEntry(to);
       if (file.kind !== 'directory') refuseDirectory(kernel, to);
       kernel.refuseReadOnly(from);
       kernel.willChangeNames(to, from);
@@ -228,7 +228,7 @@ function callsThatRemoveNames(kernel: Kernel) {
     },
     rmdir: (name: string) => kernel.unlink(name),
     rm(name: string, options?: Options): void {
-      if (options?.force && kernel.find(name) === undefined) return;
+      if (options?.force && kernel.findEntry(name) === undefined) return;
       if (!options?.recursive) refuseDirectory(kernel, name);
       for (const one of kernel.treeAt(name).keys()) kernel.unlink(one);
     },

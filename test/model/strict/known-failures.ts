@@ -46,12 +46,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     history: 'local; fill host1 0; stop; wait',
   },
   {
-    kind: 'read: corruption (live system)',
-    fault: 'Once a start from a live system has cost the checksums, corrupt data is served.',
-    seed: 913,
-    history: 'local; corrupt a 2k+512; live-system; advice; boot; read 0+48k',
-  },
-  {
     kind: 'read: corruption (lost system disk)',
     fault: 'Once the checksums are lost with the system disk, corrupt data is served.',
     seed: 879,
@@ -88,13 +82,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     fault: 'Status advises a repair from the good leg, which is refused because that leg is stale.',
     seed: 2819,
     history: 'etcd; fua 4k+4k; corrupt b 3584+512; power-cut host1; boot; stop; advice',
-  },
-  {
-    kind: 'service: doubtful backup (live system)',
-    fault:
-      'Once a start from a live system has cost the checksums, a backup calls a block doubtful although an up-to-date leg has it.',
-    seed: 140,
-    history: 'local3; corrupt c 38400+512; live-system; advice; boot; backup',
   },
   {
     kind: 'service: doubtful backup (lost system disk)',
@@ -137,12 +124,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'Once the checksums are lost with the system disk, corruption is copied to another leg and called safe.',
     seed: 3125,
     history: 'etcd; commit 28k+4k; lose-system-disk; boot; corrupt a 17k+512; stop',
-  },
-  {
-    kind: 'read: corruption (full system disk)',
-    fault: 'Once a full system disk has cost the checksums, corrupt data is served.',
-    seed: 397,
-    history: 'local; corrupt a 17k+512; fill host1 0; stop; free; boot; read 0+48k',
   },
   {
     kind: 'service: doubtful backup (crash and missing leg)',

@@ -1,5 +1,11 @@
 /** Histories that have once failed, by the kind of that failure. */
 export const ONCE_FAILED: Readonly<Record<string, string>> = {
+  'read: corruption (live system)':
+    'local; corrupt a 2k+512; live-system; advice; boot; read 0+48k',
+  'read: corruption (full system disk)':
+    'local; corrupt a 17k+512; fill host1 0; stop; free; boot; read 0+48k',
+  'service: doubtful backup (live system)':
+    'local3; corrupt c 38400+512; live-system; advice; boot; backup',
   'advice: no end of leg-damaged (crash and missing leg)':
     'local; corrupt a 29k+512; unplug b; fua 30k+3584; kill-daemon; audit',
   'advice: no end of leg-damaged (crash and missing leg, remote)':

@@ -60,7 +60,10 @@ test('a copy of sums that are in use is recognized, and a shrink does not make i
   copyFileSync(path.join(directory, 'm.sums'), path.join(directory, 'copy.sums'));
   expect(['m', 'copy'].map((name) => storedSums(directory, name).isCopy)).toEqual([false, true]);
   shrinkSums(pathsOf(directory), 'copy', BLOCK);
-  expect(readSums(pathsOf(directory), 'copy')).toContain('does not exist');
+  expect(storedSums(directory, 'copy').header).toMatchObject({
+    activation: 'none',
+    previous: null,
+  });
 });
 
 test('checksums are refused for regions that are smaller than a block', async () => {

@@ -9,6 +9,7 @@
  *   is not stored    the page        its hash        a page that the directory does not name
  *
  * It ends the older candidates of these blocks, so it waits for a flush of the legs.
+ * If new pages find no room, it waits until the ring is nearly full. Then only these pages lose their sums.
  */
 import { type Sum, UNKNOWN_SUM, ZERO_SUM } from '../../../core/sums.ts';
 import type { IoOutcome } from '../../input.ts';
@@ -19,8 +20,10 @@ import { type JournalWriter, RETRY_AFTER_MS } from './journal-writer.ts';
 
 /** A sync of the journal may have to wait for one batch. */
 const BATCH_BYTES = 2 * 1024 * 1024;
-/** How full the ring may get before a flush is requested, and before candidates of a crash are given up. */
-const USED_SHARE = { flush: 5 / 8, undecided: 7 / 8 };
+/** How full the ring may get before a flush is requested, and before candidates of a crash or new pages are given up. */
+const USED_SHARE = { flush: 5 / 8, undecided: 7 / 8, room: 7 / 8 };
+/** What a file system allocates at least for a page. */
+const FILE_BLOCK_BYTES = 4096;
 /** Pages that cannot be read are given up after so many attempts, which outlast a stall of the disk. */
 const READ_ATTEMPTS = 30;
 
@@ -39,6 +42,9 @@ export class Checkpoint {
   hasFailed = false;
   readonly #source: PageSource;
   readonly #writer: JournalWriter;
+  readonly #dropPage: (page: number) => void;
+  /** The pages of the older half that have found no room. */
+  #unstored: number[] = [];
   /** The pages of the older half that are left; null: it has not begun. */
   #pages: Int32Array | null = null;
   #isBusy = false;
@@ -47,7 +53,8 @@ export class Checkpoint {
   #now = 0;
   #nextAt = 0;
 
-  constructor(source: PageSource, writer: JournalWriter) {
+  constructor(source: PageSource, writer: JournalWriter, dropPage: (page: number) => void) {
+    this.#dropPage = dropPage;
     this.#source = source;
     this.#writer = writer;
   }
@@ -75,15 +82,15 @@ export class Checkpoint {
   }
 
   /** The file cannot be written, and the journal must not fill the memory. Its oldest pages lose their sums. */
-  discardOlderHalf(forget: (page: number) => void): void {
+  discardOlderHalf(): void {
     const { content } = this.#source;
     if (this.#isBusy) return;
     for (const page of content.ring.pagesBefore(content.ring.cut * SECTOR_WORDS)) {
       content.changeBase(page, () => content.directory.setUnknown(page));
-      forget(page);
+      this.#dropPage(page);
     }
     content.ring.dropOlderHalf();
-    this.#pages = null;
+    [this.#pages, this.#unstored] = [null, []];
     this.hasFailed = true;
   }
 
@@ -115,6 +122,7 @@ export class Checkpoint {
       const last = content.ring.recordsOf(page).findLast(({ position }) => position < end);
       return last === undefined ? null : content.fillOf(last);
     });
+    if (!this.#findRoom(batch, fills, pageBytes)) return;
     this.#isBusy = true;
     const toRead = batch.filter((_, at) => fills[at] === null);
     readBases(this.#source, toRead, (bases, unreadable) => {
@@ -128,6 +136,27 @@ export class Checkpoint {
       });
       this.#writeBatch(pages, () => this.#endBatch(left.subarray(batch.length)));
     });
+  }
+
+  /** False: the batch waits for room. Otherwise, new pages that do not fit get unknown sums in `fills`. */
+  #findRoom(batch: readonly number[], fills: (Sum | null)[], pageBytes: number): boolean {
+    const { content, file } = this.#source;
+    const added = [...batch.entries()].filter(
+      ([at, page]) => fills[at] === null && !content.directory.isStored(page),
+    );
+    const blocks = new Set(
+      added.map(([, page]) => Math.floor((page * pageBytes) / FILE_BLOCK_BYTES)),
+    );
+    if (file.takeRoom(blocks.size * Math.max(pageBytes, FILE_BLOCK_BYTES))) return true;
+    if (content.ring.usedShare < USED_SHARE.room && !this.hasFailed) {
+      this.#nextAt = this.#now + 1;
+      return false;
+    }
+    for (const [at, page] of added) {
+      fills[at] = UNKNOWN_SUM;
+      this.#unstored.push(page);
+    }
+    return true;
   }
 
   #writeBatch(pages: readonly NewPage[], done: () => void): void {
@@ -180,7 +209,10 @@ export class Checkpoint {
   #endBatch(left: Int32Array): void {
     this.#pages = left.length > 0 ? left : null;
     this.hasFailed = false;
-    if (left.length === 0) this.#source.content.ring.dropOlderHalf();
+    if (left.length === 0) {
+      this.#source.content.ring.dropOlderHalf();
+      for (const page of this.#unstored.splice(0)) this.#dropPage(page);
+    }
     this.onProgress();
   }
 

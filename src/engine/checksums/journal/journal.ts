@@ -7,7 +7,6 @@
  * until a retry succeeds.
  */
 import { type ByteRange, type ByteRanges, NO_BYTES } from '../../../core/byte-ranges.ts';
-import type { IoOutcome } from '../../input.ts';
 import type { PageSource } from '../read-bases.ts';
 import { Checkpoint } from './checkpoint.ts';
 import type { JournalRing } from './journal-ring.ts';
@@ -31,14 +30,11 @@ export class Journal {
   readonly zones: OpenZones;
   /** The file may lack writes in any zone. */
   isVoid = false;
-  /** The last failure was for lack of space. */
-  lacksRoom = false;
   readonly #ring: JournalRing;
   readonly #source: PageSource;
   readonly #writer: JournalWriter;
   readonly #checkpoint: Checkpoint;
   readonly #isWritable: boolean;
-  readonly #dropPage: (page: number) => void;
   #owner: JournalOwner | null = null;
   /** The ticket of the last record. */
   #recorded = 0;
@@ -56,15 +52,14 @@ export class Journal {
     this.#ring = ring;
     this.#source = source;
     this.#isWritable = isWritable;
-    this.#dropPage = dropPage;
     this.zones = new OpenZones(ring, layout);
     this.#writer = new JournalWriter(ring, source.file);
-    this.#checkpoint = new Checkpoint(source, this.#writer);
+    this.#checkpoint = new Checkpoint(source, this.#writer, dropPage);
     this.#writer.setVoid(!isWritable);
     this.#writer.onWanted = () => this.#advanceSoon();
     this.#checkpoint.onProgress = () => this.#advanceSoon();
-    this.#writer.onFailure = (outcome) => this.#fail(outcome);
-    this.#checkpoint.onFailure = (outcome) => this.#fail(outcome);
+    this.#writer.onFailure = () => this.#fail();
+    this.#checkpoint.onFailure = () => this.#fail();
     ring.keepCandidates();
   }
 
@@ -222,8 +217,7 @@ export class Journal {
     if (this.#isAdvancing || this.#owner?.advancesItself !== true) this.advance();
   }
 
-  #fail(outcome: IoOutcome): void {
-    this.lacksRoom = outcome === 'noSpace';
+  #fail(): void {
     this.#writer.fail();
     this.#isRecovering = false;
     const wasVoid = this.isVoid;
@@ -241,13 +235,13 @@ export class Journal {
 
   #tickVoid(): void {
     const [ring, writer, checkpoint] = [this.#ring, this.#writer, this.#checkpoint];
-    if (ring.usedShare >= VOID_SHARE_MAX) checkpoint.discardOlderHalf(this.#dropPage);
+    if (ring.usedShare >= VOID_SHARE_MAX) checkpoint.discardOlderHalf();
     if (writer.hasFailed || checkpoint.hasFailed || this.#isRecovering) return;
     this.#isRecovering = true;
     writer.setVoid(false);
     writer.when(writer.durable, ring.changes, () => {
       if (!this.#isRecovering) return;
-      [this.isVoid, this.lacksRoom, this.#isRecovering] = [false, false, false];
+      [this.isVoid, this.#isRecovering] = [false, false];
       this.#owner?.recordVoid(() => {});
     });
   }

@@ -3,6 +3,7 @@
 import type { FileParts } from '../../../engine/checksums/sum-directory.ts';
 import type { SumTable } from '../../../engine/checksums/sum-table.ts';
 import type { OpenDevice } from '../../../io/open/open-device.ts';
+import { formatErrno } from '../../../io/syscalls/io-error.ts';
 import { sleep } from '../../../io/timers.ts';
 import type { DataPath } from '../../data-path.ts';
 import { SumsIo, type SumsStart } from '../../sums-io.ts';
@@ -46,9 +47,12 @@ export class ServedJournal {
     this.#attach();
   }
 
-  /** Symbolic errno; null: the journal is not void. */
-  get failure(): string | null {
-    return this.table.journal.isVoid ? (this.#io.failure ?? 'EIO') : null;
+  /** Null: the file works. */
+  get problem(): string | null {
+    const [{ journal, file, content }, { path }] = [this.table, this.device];
+    if (journal.isVoid) return `cannot write ${path}: ${formatErrno(this.#io.failure ?? 'EIO')}`;
+    if (file.lacksRoom) return `the file system of ${path} is nearly full`;
+    return content.unreadable.size > 0 ? `cannot read parts of ${path}` : null;
   }
 
   /** Call it before the journal changes, which takes its time from the last tick. */

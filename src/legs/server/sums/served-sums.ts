@@ -3,8 +3,7 @@
  *
  *   start ─▶ open ─ clean stop: the leg is flushed ─▶ closed, and sealed with label and stamp
  *             ├─ a crash ─▶ its open zones stay open until the mirror says that the leg is in sync
- *             ├─ a failed write ─▶ the label gets a mark, so the file does not count until it works again
- *             └─ no room ─▶ emptied, until all sums fit
+ *             └─ a failed write ─▶ the label gets a mark, so the file counts as incomplete until it works again
  *
  * The mirror decides through its label whether the leg has checksums.
  */
@@ -13,6 +12,7 @@ import { randomUUID } from 'node:crypto';
 import {
   type ByteRange,
   type ByteRanges,
+  bytesIn,
   commonBytes,
   joinRanges,
   NO_BYTES,
@@ -25,33 +25,26 @@ import { IMPOSSIBLE_SUM, UNKNOWN_SUM } from '../../../core/sums.ts';
 import type { StoredSums } from '../../../engine/checksums/resume-sums.ts';
 import { StoredTable } from '../../../engine/checksums/stored-table.ts';
 import type { SumContent } from '../../../engine/checksums/sum-content.ts';
-import {
-  hasTooManyPages,
-  pageCountOf,
-  touchedBlocks,
-} from '../../../engine/checksums/sum-layout.ts';
+import { pageCountOf, touchedBlocks } from '../../../engine/checksums/sum-layout.ts';
 import type { SumTable } from '../../../engine/checksums/sum-table.ts';
 import { crc32, SUM_BLOCK_BYTES } from '../../../io/block-sums.ts';
-import { hasRoom } from '../../../io/files/spare-room.ts';
 import { type LegRange, readLabel } from '../../../io/identity/label-storage.ts';
 import type { Idleness } from '../../../io/idleness.ts';
-import { formatErrno } from '../../../io/syscalls/io-error.ts';
 import type { LegLabel } from '../../../schema/leg-label.ts';
 import type { LegSums } from '../../../schema/leg-sums.ts';
 import { mayHaveChecksums } from '../../../schema/settings/protections.ts';
 import type { LegSumsHeader } from '../../../schema/sums-header.ts';
-import { filePath, type StatePaths } from '../../../state-dir/paths.ts';
-import { newLayout, readLegSums, spaceForSums } from '../../../state-dir/read-sums.ts';
-import { areSumsGivenUp } from '../../../state-dir/settings-file.ts';
+import { isOfFullDisk } from '../../../state-dir/file-errors.ts';
+import type { StatePaths } from '../../../state-dir/paths.ts';
+import { newLayout, readLegSums } from '../../../state-dir/read-sums.ts';
 import {
-  emptySideFile,
   encodeHeader,
   isInPlace,
-  removeSideFile,
   SideDevices,
   writeSideFile,
 } from '../../../state-dir/side-file.ts';
-import { replaceFile } from '../../../state-dir/write-file.ts';
+import { hasSumsFile, removeSums, sumsPath } from '../../../state-dir/sums-place.ts';
+import { hasDisk, withReservation } from '../../../state-dir/sums-space.ts';
 import { decodeLabel } from '../../../upgrade/label.ts';
 import { findUndecidedZones } from './find-undecided.ts';
 import { LabelSeal } from './label-seal.ts';
@@ -76,6 +69,8 @@ export interface ServedSumsOptions {
   /** Those of the mirrors of this machine. Absent: the leg takes over none of their checksums. */
   readonly mirrorPaths?: StatePaths | undefined;
   readonly name: string;
+  /** Of the leg. */
+  readonly path: string;
   /** False: the leg has none, whatever its mirror has. */
   readonly checksums?: boolean | undefined;
 }
@@ -86,7 +81,7 @@ interface SumsHost extends Omit<JournalHost, 'recordVoid'> {
 }
 
 export class ServedSums {
-  /** Called when the checksums were given up. */
+  /** Called when the checksums cannot be used or stored. */
   onProblem: (text: string) => void = () => {};
   readonly #options: ServedSumsOptions;
   readonly #size: Parameters<typeof newLayout>[0];
@@ -115,7 +110,10 @@ export class ServedSums {
   #offered: LegLabel | null = null;
   #since = new Date().toISOString();
   #problem: string | null = null;
+  /** A full disk has prevented a new file. */
   #awaitsRoom = false;
+  /** See `SumContent.lostPages`. */
+  #lostPages = 0;
   #isClosing = false;
 
   constructor(options: ServedSumsOptions, sizeBytes: number, host: SumsHost) {
@@ -125,18 +123,17 @@ export class ServedSums {
     this.#writes = host.backend.writes;
     this.#writes.onChange = () => this.#open?.wake();
     this.#seal = new LabelSeal(host.range);
-    this.#file = filePath(options.paths, options.name, 'sums');
+    this.#file = sumsPath(options.paths, options.name);
   }
 
   /** Undefined: the leg is to have none. */
   get report(): LegSums | undefined {
     if (!this.#isWanted) return undefined;
     const { table, usedBytes } = this.#writes;
-    const failure = this.#open?.failure ?? null;
     return {
       coveredBytes: table === null ? 0 : coveredBefore(table.content, usedBytes),
       since: this.#since,
-      problem: this.#problem ?? (failure && `cannot write ${this.#file}: ${formatErrno(failure)}`),
+      problem: this.#problem ?? this.#open?.problem ?? null,
     };
   }
 
@@ -264,12 +261,13 @@ export class ServedSums {
     const own = findServerSums(paths, name, leg);
     const carried = own === null && mirrorPaths ? findMirrorSums(mirrorPaths, leg) : null;
     const [found, { sizeBytes }] = [own ?? carried, this.#size];
-    if (!found || hasTooManyPages({ ...found.table.layout, sizeBytes }) || !this.#hasRoom()) {
+    if (!found) {
       this.#begin();
       return;
     }
     const { table, undecided, isIncomplete } = found;
-    const isKept = own !== null && table.layout.sizeBytes === sizeBytes && !table.isDamaged;
+    const hasZones = !table.isDamaged && bytesIn(undecided) === bytesIn(table.openRanges);
+    const isKept = own !== null && table.layout.sizeBytes === sizeBytes && hasZones;
     const next = isKept ? table : table.rewritten(sizeBytes, undecided);
     // The mirror keeps its own file, because it may still be activated here.
     if (own === null) copySums(found, this.#file);
@@ -294,13 +292,7 @@ export class ServedSums {
     // A file of a later version is not replaced.
     readLegSums(this.#options.paths, this.#options.name);
     this.#isIncomplete = false;
-    if (this.#hasRoom()) this.#use(StoredTable.create(newLayout(this.#size), crc32, isBlank), true);
-    else this.#giveUp();
-  }
-
-  #hasRoom(): boolean {
-    const { paths, name } = this.#options;
-    return hasRoom(paths.stateDir, areSumsGivenUp(paths, name) ? spaceForSums(this.#size) : 0);
+    this.#use(StoredTable.create(newLayout(this.#size), crc32, isBlank), true);
   }
 
   #use(stored: StoredTable, isNew: boolean): ServedJournal {
@@ -315,7 +307,10 @@ export class ServedSums {
       unjournaled: undefined,
     };
     const before = this.#retire();
-    writeSideFile(this.#file, header, stored.takeChanges(), isNew);
+    const content = withReservation(this.#file, stored, hasDisk([this.#options]));
+    const written = attempt(() => writeSideFile(this.#file, header, content, isNew));
+    if (!written.ok && isNew) attempt(() => removeSums(this.#options.paths, this.#options.name));
+    if (!written.ok) throw written.error;
     this.#devices.truncate(before?.device);
     const start = { device: this.#devices.open(this.#file, 'write'), data: stored.data };
     const { path, flush } = this.#host;
@@ -327,7 +322,7 @@ export class ServedSums {
     const { journal } = open.table;
     if (!journal.zones.hasHeld) journal.setUndecided(NO_BYTES);
     [this.#open, this.#header, this.#problem, this.#awaitsRoom] = [open, header, null, false];
-    this.#since = new Date().toISOString();
+    [this.#since, this.#lostPages] = [new Date().toISOString(), 0];
     this.#writes.use(open.table);
     this.#writes.beforeWrite = null;
     if (this.#seal.isBroken) void this.#mendSeal();
@@ -395,15 +390,17 @@ export class ServedSums {
   }
 
   #lookAfterFile(): void {
-    const journal = this.#open?.table.journal;
-    if (journal === undefined) {
-      if (this.#awaitsRoom && this.#hasRoom()) this.#try(() => this.#begin());
-    } else if (journal.lacksRoom) {
-      this.#try(() => this.#giveUp());
-    } else if (journal.isVoid) {
-      // The leg may have refused the mark.
-      void this.#breakSeal();
+    if (this.#open === null) {
+      if (this.#awaitsRoom) this.#try(() => this.#begin());
+      return;
     }
+    const { journal, file, content } = this.#open.table;
+    // The leg may have refused the mark.
+    if (journal.isVoid) void this.#breakSeal();
+    if (file.lacksRoom) this.#open.wake();
+    if (content.lostPages === this.#lostPages) return;
+    if (this.#lostPages === 0) this.onProblem(`some checksums in ${this.#file} were lost`);
+    [this.#since, this.#lostPages] = [new Date().toISOString(), content.lostPages];
   }
 
   async #recordVoid(isVoid: boolean): Promise<void> {
@@ -419,7 +416,9 @@ export class ServedSums {
   /** Resolves with true if the file no longer counts. */
   async #breakSeal(): Promise<boolean> {
     if (!this.#seal.isBroken)
-      this.onProblem(`cannot write ${this.#file}, so a crash would cost the leg all its checksums`);
+      this.onProblem(
+        `cannot write ${this.#file}, so after a crash the mirror would have to compare all of the leg`,
+      );
     return await this.#seal.break();
   }
 
@@ -429,19 +428,11 @@ export class ServedSums {
     await this.#updateHeader();
   }
 
-  #giveUp(): void {
-    this.#retire();
-    this.#awaitsRoom = true;
-    this.#fail(`the file system of ${this.#options.paths.stateDir} is nearly full`);
-    const isEmpty = attempt(() => emptySideFile(this.#file)).ok;
-    if (isEmpty || attempt(() => replaceFile(this.#file, '')).ok) this.#writes.beforeWrite = null;
-  }
-
   #remove(): void {
     this.#awaitsRoom = false;
     this.#problem = null;
     this.#devices.truncate(this.#retire()?.device);
-    removeSideFile(this.#file);
+    removeSums(this.#options.paths, this.#options.name);
     this.#writes.beforeWrite = null;
   }
 
@@ -449,11 +440,8 @@ export class ServedSums {
     const result = attempt(step);
     if (result.ok) return;
     this.#retire();
-    this.#awaitsRoom = false;
-    this.#fail(result.error.message);
-  }
-
-  #fail(problem: string): void {
+    const [{ paths, name }, problem] = [this.#options, result.error.message];
+    this.#awaitsRoom = isOfFullDisk(result.error) && !hasSumsFile(paths, name);
     if (problem !== this.#problem) this.onProblem(`the leg has no checksums: ${problem}`);
     this.#problem = problem;
   }

@@ -6,6 +6,8 @@
  * - after a clean stop, its stamp is the same, or cannot be compared and its first bytes match their sums, and
  * - after a crash, its time of modification shows no later write. Its first bytes are no evidence then: they
  *   may be corrupt, and healing saves what a rescue system has written.
+ *
+ * Those of the server are adopted, with all blocks undecided, if only their file is in doubt.
  */
 
 import { createHash } from 'node:crypto';
@@ -19,7 +21,7 @@ import {
 } from '../../../core/byte-ranges.ts';
 import { attempt } from '../../../core/errors.ts';
 import { IMPOSSIBLE_SUM, UNKNOWN_SUM } from '../../../core/sums.ts';
-import type { StoredSums } from '../../../engine/checksums/resume-sums.ts';
+import { isOfLastActivation, type StoredSums } from '../../../engine/checksums/resume-sums.ts';
 import type { StoredTable } from '../../../engine/checksums/stored-table.ts';
 import { directoryRange, type SumDirectory } from '../../../engine/checksums/sum-directory.ts';
 import { pageCountOf, placeOfPage, type SumLayout } from '../../../engine/checksums/sum-layout.ts';
@@ -35,10 +37,11 @@ import { hasVoidJournal } from '../../../schema/settings/protections.ts';
 import type { LegSumsHeader } from '../../../schema/sums-header.ts';
 import { findValidDefinition, listMirrors } from '../../../state-dir/definition-file.ts';
 import { findDaemon } from '../../../state-dir/mirror-lock.ts';
-import { filePath, type StatePaths } from '../../../state-dir/paths.ts';
+import type { StatePaths } from '../../../state-dir/paths.ts';
 import { readLegSums, readSums } from '../../../state-dir/read-sums.ts';
 import { writePart } from '../../../state-dir/side-file.ts';
 import { readStateFile } from '../../../state-dir/state-file.ts';
+import { sumsPath } from '../../../state-dir/sums-place.ts';
 import { replaceFile } from '../../../state-dir/write-file.ts';
 import { earlierForms } from '../../../upgrade/leg-sums.ts';
 import { placesOfSums } from './sums-signpost.ts';
@@ -76,13 +79,25 @@ export function findServerSums(
   leg: SealedLeg,
 ): FoundSums<LegSumsHeader> | null {
   const stored = readLegSums(paths, name);
-  if (typeof stored === 'string' || !hasSeal(stored.header, leg)) return null;
+  if (typeof stored === 'string') return null;
+  if (!hasSeal(stored.header, leg)) {
+    // The server has gone on without the file, and no other program has written a label since.
+    const isOwn = leg.label?.unsealed !== undefined && leg.label.mirror === stored.header.mirror;
+    return isOwn ? undecidedSums(stored) : null;
+  }
   const { isOpen, stamp, unjournaled = NO_BYTES } = stored.header;
-  if (isOpen && (stored.isCopy || isWrittenLater(leg, filePath(paths, name, 'sums')))) return null;
+  if (isOpen && isWrittenLater(leg, sumsPath(paths, name))) return null;
+  if (stored.isCopy) return undecidedSums(stored);
   const table = stored.readTable(unjournaled);
   const isIncomplete = stored.header.isIncomplete || table.isDamaged || unjournaled.length > 0;
   const found = { stored, table, undecided: table.openRanges, isIncomplete };
   return isOpen || isUnchanged(leg, stamp, found) ? found : null;
+}
+
+function undecidedSums(stored: StoredSums<LegSumsHeader>): FoundSums<LegSumsHeader> {
+  const table = stored.readTable(stored.header.unjournaled);
+  const undecided = [{ offset: 0, length: table.layout.sizeBytes }];
+  return { stored, table, undecided, isIncomplete: true };
 }
 
 function hasSeal({ seal, nextSeal, journal }: LegSumsHeader, leg: SealedLeg): boolean {
@@ -141,7 +156,9 @@ function readMirrorSums(
   if (!read.ok || read.value === null || typeof stored === 'string') return null;
   const stateFile = read.value;
   const record = findCompleteLeg(stateFile, label);
-  if (record === null || !isOfLastActivation(stored, stateFile)) return null;
+  const { header, isCopy } = stored;
+  if (record === null || isCopy || header.uuid !== stateFile.uuid) return null;
+  if (!isOfLastActivation(header, stateFile)) return null;
   const { open } = stateFile;
   if (open && !isAsAtCrash(paths, name, leg)) return null;
   const found = withDoubts(stored, stateFile, label);
@@ -150,7 +167,7 @@ function readMirrorSums(
 }
 
 const isAsAtCrash = (paths: StatePaths, name: string, leg: SealedLeg): boolean =>
-  findDaemon(paths, name) === null && !isWrittenLater(leg, filePath(paths, name, 'sums'));
+  findDaemon(paths, name) === null && !isWrittenLater(leg, sumsPath(paths, name));
 
 function findCompleteLeg({ legs }: StateFile, label: LegLabel): LegRecord | null {
   const record = legs.find(({ uuid }) => uuid === label.leg);
@@ -174,16 +191,6 @@ function withDoubts(
   const undecided = joinRanges([...table.openRanges, ...hints, ...unjournaled, ...unverified]);
   // The next mirror does not have the dirty log of this one.
   return { stored, table, undecided, isIncomplete: undecided.length > 0, unverified };
-}
-
-/** The header is written before the state file, so an activation that was interrupted has two names. */
-function isOfLastActivation(
-  { header, isCopy }: StoredSums,
-  { uuid, open, activation }: StateFile,
-): boolean {
-  if (isCopy || header.uuid !== uuid) return false;
-  if (header.isOpen && header.previous === activation) return true;
-  return header.activation === activation && (open || !header.isOpen);
 }
 
 function isUnchanged(leg: SealedLeg, stamp: string | null, found: FoundSums): boolean {

@@ -332,6 +332,20 @@ problem('checksums-unwritable', 'their file cannot be flushed', async () => {
   });
   await write();
 });
+problem('checksums-unreadable', 'their disk has failed a read', async () => {
+  await start('', '--checksums');
+  // Until a checkpoint has stored the page.
+  const writer = await mirror.connect();
+  for (let round = 0; round < 200; round += 1) await writer.write(0, data);
+  writer.close();
+  await run('deactivate m --yes');
+  const client = await mirror.serve();
+  const { unreadable } = fileAt(inState('m.sums'));
+  unreadable.add(8);
+  await client.read(0, SIZE);
+  client.close();
+  admin.work.set(/^if their disk works again/, () => unreadable.clear());
+});
 problem('checksums-missing', 'a directory is in the place of their file', async () => {
   await create('--checksums');
   fs.mkdirSync(inState('m.sums'));

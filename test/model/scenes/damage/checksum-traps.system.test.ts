@@ -16,46 +16,50 @@ async function restart(mirror: ModelMirror, ...flags: string[]) {
 beforeEach(bootNewMachine);
 
 test('a change of a leg is kept after --source and --accept-log', async () => {
-  const { mirror, client: first, legs, errors } = await summedMirror(2);
-  first.close();
-  for (const flags of [['--source', '0', '--yes'], ['--accept-log']]) {
-    await mirror.do('deactivate', 'm', '--yes');
-    damage(legs[0], 0);
-    const changed = fs.readFileSync(legs[0]);
-    const client = await mirror.serve([], ...flags);
-    await mirror.inSync();
-    expect(changed.equals(await client.read(0, SIZE))).toBe(true);
-    expect(await errors()).toEqual([0, 0]);
-    client.close();
-  }
+  const { mirror, legs, errors } = await summedMirror(2);
+  await mirror.do('deactivate', 'm', '--yes');
+  damage(legs[0], 0);
+  const changed = fs.readFileSync(legs[0]);
+  const client = await mirror.serve([], '--source', '0', '--yes');
+  await mirror.inSync();
+  expect(changed.equals(await client.read(0, SIZE))).toBe(true);
+  expect(await errors()).toEqual([0, 0]);
+
+  await mirror.do('deactivate', 'm', '--yes');
+  for (const leg of legs) damage(leg, MIB, changed.subarray(MIB, MIB + BLOCK).fill(7));
+  expect(changed.equals(await (await mirror.serve([], '--accept-log')).read(0, SIZE))).toBe(true);
+
+  await mirror.do('deactivate', 'm', '--yes');
+  damage(legs[0], 0);
+  const ofOneLeg = fs.readFileSync(legs[0]);
+  await mirror.activate('--accept-log');
+  await mirror.do('wait', 'm', '--until', 'idle');
+  expect((await mirror.status()).checksums?.healingStopped).toBe(true);
+  expect(fs.readFileSync(legs[0]).equals(ofOneLeg)).toBe(true);
 });
 
-test('checksums are discarded after a change of the log, and if they are an older copy', async () => {
+test('checksums are in doubt after a change of the log, and if they are an older copy', async () => {
   const { mirror, sumsFile } = await summedMirror(2);
+  const isInDoubt = async () =>
+    (await mirror.run('activate', 'm', '-n')).stderr.includes('the checksums are compared');
   await restart(mirror);
   await mirror.kill();
-  const edited = await mirror.run('log', 'edit', 'm', '--set-dirty', '0', '--yes');
-  expect(edited.stderr).toContain('discard the checksums of m');
-  expect((await mirror.run('activate', 'm', '-n')).stderr).toMatch(
-    /compared instead of copied.*starting without stored checksums/s,
-  );
+  expect(await isInDoubt()).toBe(false);
+  await mirror.do('log', 'edit', 'm', '--set-dirty', '0', '--yes');
+  expect(await isInDoubt()).toBe(true);
   await mirror.activate();
   await mirror.inSync();
-  await mirror.do('wait', 'm', '--until', 'idle');
-
-  await mirror.do('check', 'm');
-  await restart(mirror);
   expect(await covered(mirror)).toBe(SIZE);
+
   fs.copyFileSync(sumsFile, `${sumsFile}.old`);
   await mirror.do('deactivate', 'm', '--yes');
+  expect(await isInDoubt()).toBe(false);
   fs.copyFileSync(`${sumsFile}.old`, sumsFile);
-  expect((await mirror.run('activate', 'm', '-n')).stderr).toContain('they are an older copy');
+  expect(await isInDoubt()).toBe(true);
   await mirror.activate();
   await mirror.do('deactivate', 'm');
   fs.copyFileSync(`${sumsFile}.old`, sumsFile);
-  expect((await mirror.run('activate', 'm', '-n')).stderr).toContain(
-    'the mirror was used without them',
-  );
+  expect(await isInDoubt()).toBe(true);
 });
 
 test('healing stops when very many blocks fail, until it is requested', async () => {

@@ -35,79 +35,26 @@ async function expectAllSums(mirror: ModelMirror): Promise<void> {
 
 beforeEach(bootNewMachine);
 
-describe('with a state directory that is nearly full', () => {
-  async function givenUp() {
-    const summed = await summedMirror(2);
-    limitSpace(summed.mirror, 1);
-    // The journal is preallocated, so only its checkpoint needs room.
-    for (let round = 0; round < 20; round += 1) await summed.client.write(0, randomBytes(SIZE));
-    await poll(async () => (await summed.mirror.status()).problems).toEqual(['checksums-missing']);
-    return summed;
-  }
+test('a full state directory costs no checksums that have their space', async () => {
+  const { mirror, client, legs } = await summedMirror(2);
+  const data = randomBytes(SIZE);
+  limitSpace(mirror, 3);
+  for (let round = 0; round < 30; round += 1) await client.write(0, data.fill(round, 0, BLOCK));
+  await mirror.do('deactivate', 'm', '--yes');
+  fileAt(legs[0] as string).bytes.fill(7, MIB, MIB + 100);
+  expect(data.equals(await (await mirror.serve()).read(0, SIZE))).toBe(true);
+  expect(await losses(mirror)).toEqual([]);
+});
 
-  test('the checksums are given up once, and the mirror survives the loss of a leg', async () => {
-    const { mirror, client, legs, sumsFile } = await givenUp();
-    expect(fs.statSync(sumsFile).size).toBe(0);
-    fileAt(legs[1] as string).isAway = true;
-    await client.write(0, randomBytes(BLOCK));
-    await client.flush();
-    await mirror.do('deactivate', 'm', '--yes');
-    await mirror.activate();
-    expect((await mirror.status()).problems).toContain('checksums-missing');
-    expect(await losses(mirror)).toMatchObject([{ count: 1 }]);
-  });
-
-  test('`set checksums=on` computes them again once there is room', async () => {
-    const { mirror } = await givenUp();
-    limitSpace(mirror, null);
-    fs.writeFileSync(`${mirror.stateDir}/other`, randomBytes(64 * BLOCK));
-    limitSpace(mirror, 4);
-    expect((await mirror.run('set', 'm', 'checksums=on')).stderr).toContain('nearly full');
-    limitSpace(mirror, null);
-    await mirror.do('set', 'm', 'checksums=on');
-    await expectAllSums(mirror);
-    expect((await mirror.status()).problems).toEqual([]);
-  });
-
-  test('an activation computes them again if all of them fit', async () => {
-    const { mirror } = await givenUp();
-    await mirror.do('deactivate', 'm', '--yes');
-    limitSpace(mirror, null);
-    await mirror.activate();
-    await expectAllSums(mirror);
-    expect(await losses(mirror)).toMatchObject([{ count: 1 }]);
-  });
-
-  test('the checksums make room for the state file', async () => {
-    const { mirror, client, legs } = await summedMirror(2);
-    limitSpace(mirror, 0);
-    fileAt(legs[1] as string).isAway = true;
-    await client.write(0, randomBytes(BLOCK));
-    await poll(async () => (await mirror.status()).problems).toContain('checksums-missing');
-  });
-
-  test('an activation that is refused keeps them, and so does a repair that needs them', async () => {
-    const { mirror, legs, sumsFile } = await summedMirror(2);
-    await mirror.do('deactivate', 'm', '--yes');
-    const stored = fs.readFileSync(sumsFile);
-    limitSpace(mirror, null);
-    fs.writeFileSync(`${mirror.stateDir}/other`, randomBytes(4 * MIB));
-    limitSpace(mirror, 80);
-    const repair = await mirror.run('check', 'm', '--repair', '--yes');
-    expect(repair.stderr).toContain('could not be kept for the repair');
-    for (const leg of legs) fs.rmSync(leg);
-    expect((await mirror.run('activate', 'm', '--detach')).exitCode).not.toBe(0);
-    expect(fs.readFileSync(sumsFile).equals(stored)).toBe(true);
-  });
-
-  test('the mirror starts', async () => {
-    const { mirror, data } = await summedMirror(2);
-    await mirror.do('deactivate', 'm', '--yes');
-    limitSpace(mirror, 0);
-    const client = await mirror.serve();
-    expect(data.equals(await client.read(0, SIZE))).toBe(true);
-    expect(await losses(mirror)).toHaveLength(1);
-  });
+test('a damaged page of checksums is an incident, and is computed again', async () => {
+  const { mirror, client, sumsFile } = await summedMirror(2);
+  for (let round = 0; round < 30; round += 1) await client.write(0, randomBytes(SIZE));
+  await mirror.do('deactivate', 'm', '--yes');
+  damage(sumsFile, BLOCK);
+  await (await mirror.serve()).read(0, BLOCK);
+  await poll(() => losses(mirror)).toHaveLength(1);
+  await poll(async () => (await mirror.status()).check?.state).toBe('finished');
+  await expectAllSums(mirror);
 });
 
 test.each([

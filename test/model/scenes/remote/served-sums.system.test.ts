@@ -309,20 +309,36 @@ describe('with a log in etcd', () => {
     expect(await coverage(first)).toEqual([0, SIZE]);
   });
 
-  test('a server on a full disk goes on without checksums, says so, and begins again', async () => {
+  test('a server on a full disk says so, and gets the checksums back with the space', async () => {
     const { legs, first, client } = await createCluster();
     const directory = fileAt(path.join(path.dirname(legs[1].file), 'server/legs'));
+    // As after a copy of the state directory, the file has holes.
+    fileAt(sumsFileOf(legs[1])).punchHole(BLOCK, BLOCK);
     directory.capacityPages = 1;
     await pass(120_000);
-    // The journal has its space, so only a checkpoint meets the full disk.
+    await client.write(0, blockOf(NEW));
+    await pass(2_000);
     for (let round = 0; round < 40; round += 1) await client.write(0, Buffer.alloc(SIZE, NEW));
     await pass(2_000);
-    await poll(async () => (await first.status()).legs[1].sums?.problem).toContain('nearly full');
+    await poll(async () => (await first.status()).legs[1].sums?.problem ?? '').toContain(
+      'no space',
+    );
     expect((await first.status()).incidents).toMatchObject([{ path: legs[1].uri }]);
     expect(valueIn(legs[1].file)).toBe(NEW);
     directory.capacityPages = null;
     await pass(60_000);
     await poll(() => coverage(first)).toEqual([SIZE, SIZE]);
+  });
+
+  test('a server keeps checksums that were copied or moved after its crash', async () => {
+    const { legs, client } = await createCluster();
+    const [{ file }, directory] = [legs[0], scratchDirectory()];
+    await legs[0].kill();
+    rot(file);
+    await new ModelLeg(file, ['--log', ETCD, '--checksums-dir', directory]).start();
+    await pass(30_000);
+    expect([await valueFor(client), fs.readdirSync(directory)]).toEqual([RIGHT, ['leg-leg.sums']]);
+    await poll(() => valueIn(file)).toBe(RIGHT);
   });
 
   test('a write to a part of a damaged block does not hide the damage', async () => {
