@@ -8,7 +8,8 @@
  *   any leg, even a stale one, matches the newest sum   that version
  *   the block has no checksum                           see `pickWithoutSum`
  *   no crash has left the block undecided               none, even if the legs agree
- *   two up-to-date legs agree                           theirs
+ *   two up-to-date legs agree                           theirs; graded `interrupted` if the journal is
+ *                                                       complete, and has no candidate for it
  *   an up-to-date leg matches an older candidate        the newest such version, graded `interrupted`
  *   several up-to-date legs differ                      the primary's, graded `interrupted`
  *   only one leg is up to date                          its version, graded `unverified`
@@ -95,6 +96,8 @@ function pickAfterCrash(possible: readonly Version[], block: BlockCase): Choice 
   );
   if (best === undefined) return null;
   const shared = possible.find(({ legs }) => hasSeveral(intersection(legs, sound)));
+  if (shared?.age === NO_CANDIDATE && !block.isIncomplete)
+    return { winner: shared, why: 'majority', grade: 'interrupted' };
   if (shared !== undefined) return { winner: shared, why: 'majority' };
   if (best.age !== NO_CANDIDATE) return { winner: best, why: 'checksum', grade: 'interrupted' };
   return {

@@ -9,6 +9,9 @@ const ZONE_OPEN_MS = 10_000;
 /** A server's flush does not wait for its checksums, so a crash can cost those of this last moment. */
 export const SERVER_JOURNAL_MS = 1_000;
 
+/** The journal learns this late that a flush has succeeded. Until then, the older data is a candidate, too. */
+const FLUSH_NOTED_MS = 100;
+
 /** Which checksums of flushed writes a crash can have cost: none, a server's newest, or any. */
 export type JournalLoss = 'none' | 'newest' | 'any';
 
@@ -21,6 +24,8 @@ export class Grades {
   readonly #busyAtMs = new Map<number, number>();
   /** The blocks that a crash has left in open zones, and whether the mirror still knows their checksums. */
   readonly #undecided = new Map<number, boolean>();
+  /** The blocks whose flush was so recent at a crash that the journal may not know of it. */
+  readonly #justFlushed = new Set<number>();
   /** Blocks that were written as a whole since the last flush or crash. */
   readonly #rewritten = new Set<number>();
 
@@ -43,6 +48,7 @@ export class Grades {
     for (const block of this.#rewritten) {
       for (const all of [this.#undecided, this.mayBeInterrupted, this.mayBeUnverified])
         all.delete(block);
+      this.#justFlushed.delete(block);
     }
     this.#rewritten.clear();
   }
@@ -61,18 +67,26 @@ export class Grades {
       if (loss === 'any' || openZones.includes(this.#zoneOf(block)))
         this.#undecided.set(block, isKnown);
     }
+    for (const block of busyWithin(FLUSH_NOTED_MS)) this.#justFlushed.add(block);
     this.#rewritten.clear();
+  }
+
+  /** The same corruption on all legs looks like a write that the journal has missed, but must be named. */
+  corruptOnAllLegs(blocks: readonly number[]): void {
+    for (const block of blocks) if (this.#undecided.has(block)) this.mayBeInterrupted.add(block);
   }
 
   /** The mirror runs with only one up-to-date leg. `isAtHand`: a leg that it can read has the block. */
   runsOnOneLeg(isAtHand: (block: number) => boolean): void {
     for (const [block, isKnown] of this.#undecided) {
       if (!(isKnown && isAtHand(block))) this.mayBeUnverified.add(block);
+      if (this.#justFlushed.has(block) && !isAtHand(block)) this.mayBeInterrupted.add(block);
     }
   }
 
   /** The mirror is healthy, so it has compared its legs. */
   decided(): void {
     this.#undecided.clear();
+    this.#justFlushed.clear();
   }
 }

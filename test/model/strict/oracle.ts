@@ -157,6 +157,14 @@ export class Oracle {
     }
     this.grades.crashed(this.#evidence.nowMs(), isAmbiguous, lost.journal);
     this.#look();
+    this.grades.corruptOnAllLegs(
+      [...isAmbiguous.keys()].filter((block) => this.#isCorruptOnAll(block)),
+    );
+  }
+
+  #isCorruptOnAll(block: number): boolean {
+    const plants = [...this.#seen.keys()].flatMap((disk) => this.plantsOn(disk, rangeOf(block)));
+    return new Set(plants).has('corruption of all legs');
   }
 
   /** A system disk is gone, and with it the versions that were saved there. */
