@@ -170,6 +170,20 @@ export const isHeldEverywhere = (damage: LegDamage | undefined, sizeBytes: numbe
 export const withoutHeld = (damage: LegDamage): LegDamage =>
   damage.disputed === undefined ? damage : { ...damage, disputed: undefined };
 
+/**
+ * The record of `leg` after the owner has let a resync overwrite the leg `released`. That accepts the mirror's
+ * data where the leg was held; otherwise the resync would hold it again.
+ */
+export function afterRelease(
+  records: readonly (LegDamage | undefined)[],
+  leg: number,
+  released: number,
+): LegDamage {
+  const accepted = records[released]?.disputed ?? NO_BYTES;
+  const record = withoutNote(records[leg] ?? NO_DAMAGE, 'unverified', accepted);
+  return leg === released ? withoutHeld(record) : record;
+}
+
 /** The record of a leg whose differences from the mirror are all saved before they are overwritten. */
 export const unexplainedEverywhere = (damage: LegDamage, sizeBytes: number): LegDamage =>
   withNote(damage, 'unexplained', [{ offset: 0, length: sizeBytes }]);

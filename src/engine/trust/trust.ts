@@ -24,6 +24,7 @@ import type { RegionGeometry, RegionRange } from '../../core/region-geometry.ts'
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import type { LegDamage } from '../../schema/damage-record.ts';
 import {
+  afterRelease,
   coarser,
   GRADES,
   isDecided,
@@ -452,10 +453,10 @@ export class Trust {
     this.#map.setHeld(this.#wholeHolds());
   }
 
-  /** The administrator allows recovery to overwrite `leg`, and so keeps the mirror's data where it was held. */
+  /** The administrator allows recovery to overwrite `leg`. */
   release(leg: LegIndex): void {
-    this.#damage.endGrade('unverified', this.#damage.of(leg).disputed ?? NO_BYTES);
-    this.#damage.change(maskOf(leg), withoutHeld);
+    const { records } = this.#damage;
+    this.#damage.change(this.#map.allLegs, (_, one) => afterRelease(records, one, leg));
     this.#map.setHeld(this.#wholeHolds());
     invariant(!has(this.#map.heldLegs, leg), 'a released leg is a target of recovery');
   }

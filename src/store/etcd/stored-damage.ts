@@ -10,6 +10,7 @@ import { MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { rangesInSync } from '../../engine/changes/last-copy.ts';
 import {
+  afterRelease,
   damageWithin,
   type Grade,
   type LegDamage,
@@ -80,31 +81,32 @@ export async function storeHolds(
   definition: MirrorDefinition,
   released: number | null,
 ): Promise<void> {
-  const records = readRecords(log, definition).map((record, leg) =>
-    leg === released ? withoutHeld(record) : record,
+  const records = readRecords(log, definition).map((record, leg, all) =>
+    released === null ? record : afterRelease(all, leg, released),
   );
-  await storeList(stored, { planned, log }, 'disputed', records);
+  await storeLists(stored, { planned, log }, ['disputed', 'unverified'], records);
 }
 
 /** Throws MIRROR_BUSY like `storeHolds`. */
 export async function endStoredGrade(stored: StoredMirror, grade: Grade): Promise<void> {
   const { log } = await stored.read();
   const records = log.table.legs.map((id) => withoutNote(recordIn(log.snapshot, id), grade));
-  await storeList(stored, { planned: log, log }, grade, records);
+  await storeLists(stored, { planned: log, log }, [grade], records);
 }
 
-/** Stores those of `records` in which `list` has changed. */
-async function storeList(
+/** Stores those of `records` in which one of `lists` has changed. */
+async function storeLists(
   stored: StoredMirror,
   { planned, log }: Record<'planned' | 'log', LogSummary>,
-  list: keyof LegDamage,
+  lists: readonly (keyof LegDamage)[],
   records: readonly LegDamage[],
 ): Promise<void> {
   const { legs } = log.table;
   const changesFrom = (snapshot: Answer): Partial<Transaction>[] =>
     legs.flatMap((id, leg) => {
       const record = records[leg] as LegDamage;
-      const isStored = isDeepStrictEqual(recordIn(snapshot, id)[list], record[list]);
+      const before = recordIn(snapshot, id);
+      const isStored = lists.every((list) => isDeepStrictEqual(before[list], record[list]));
       return isStored ? [] : [storeDamage(snapshot, id, record)];
     });
   const changes = changesFrom(log.snapshot);

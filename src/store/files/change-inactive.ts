@@ -52,7 +52,7 @@ import {
 import { refuseLegsInUse } from '../../legs/identity/legs-in-use.ts';
 import { deviceRequests, findOfflineLegs, openAvailable } from '../../legs/open-legs.ts';
 import { withServedUses } from '../../legs/server/served-records.ts';
-import { withoutHeld } from '../../schema/damage-record.ts';
+import { afterRelease } from '../../schema/damage-record.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
@@ -183,10 +183,11 @@ function needsCopy(verdict: LegJudgement | null, isMove: boolean, state: LegSync
 }
 
 function withReleasedLeg(stateFile: StateFile, change: MirrorChange): StateFile {
-  const legs = stateFile.legs.map((record) =>
-    change.change === 'clearLeg' && isSameLeg(record, change.leg) && record.damage
-      ? { ...record, damage: withoutHeld(record.damage) }
-      : record,
+  if (change.change !== 'clearLeg') return stateFile;
+  const released = stateFile.legs.findIndex((record) => isSameLeg(record, change.leg));
+  const records = stateFile.legs.map(({ damage }) => damage);
+  const legs = stateFile.legs.map((record, leg) =>
+    record.damage ? { ...record, damage: afterRelease(records, leg, released) } : record,
   );
   return { ...stateFile, legs };
 }
