@@ -36,10 +36,13 @@ export class CrashedServers {
   tick(elapsed: number): void {
     if (elapsed < this.#askAt || !this.#servers.some((server) => server?.crashToken)) return;
     this.#askAt = Infinity;
-    const told = this.#servers.map((server, leg) => this.#tell(server, legIndex(leg)));
-    void Promise.all(told).then(() => {
+    void this.tellAll().then(() => {
       this.#askAt = elapsed + ASK_EVERY_MS;
     });
+  }
+
+  async tellAll(): Promise<void> {
+    await Promise.all(this.#servers.map((server, leg) => this.#tell(server, legIndex(leg))));
   }
 
   /** A token arrives with the attachment, which also tells the engine if the leg has lost its cache. */

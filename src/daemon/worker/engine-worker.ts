@@ -524,6 +524,7 @@ class EngineWorker {
   }
 
   async #exit(): Promise<void> {
+    await this.#table.crashedServers.tellAll();
     this.#clock.stop();
     await this.#table.close();
     void this.#legs.remoteLegs.closeAll();

@@ -82,9 +82,9 @@ export class LiveTable {
   readonly sums: SumsIo | null;
   readonly changes: ChangesIo | null;
   readonly hasDirectLegs: boolean;
+  readonly crashedServers: CrashedServers;
   readonly #copyPool: CopyPool;
   readonly #timed: TimedBackend;
-  readonly #crashedServers: CrashedServers;
 
   constructor(options: TableOptions, context: TableContext) {
     const { definition, legs, log, known, isOtherLog, keeper, sums, changes } = options;
@@ -137,7 +137,7 @@ export class LiveTable {
       },
       context,
     );
-    this.#crashedServers = new CrashedServers(this, remoteLegs);
+    this.crashedServers = new CrashedServers(this, remoteLegs);
     // Recovery starts when the state of the engine is durable.
     this.runner.feed({ kind: 'pauseRecovery' });
   }
@@ -152,7 +152,7 @@ export class LiveTable {
     this.ends.tick(elapsed);
     this.sums?.tick(elapsed);
     this.changes?.tick(elapsed);
-    this.#crashedServers.tick(elapsed);
+    this.crashedServers.tick(elapsed);
   }
 
   isCopyStalled(leg: LegIndex): boolean {
