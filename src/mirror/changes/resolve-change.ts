@@ -43,6 +43,7 @@ import { openLegs } from '../../legs/open-legs.ts';
 import { findOverreach } from '../../legs/sources/leg-room.ts';
 import type { LegPlace, MirrorDefinition, SpareDefinition } from '../../schema/definition.ts';
 import { formatPlace, isSameLeg } from '../../schema/definition.ts';
+import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import type { RecognizedLeg } from '../../store/mirror-store.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -149,6 +150,9 @@ function findNamedLeg(
 }
 
 function isOtherPath({ legs }: MirrorDefinition, word: string, cwd: string): boolean {
+  // The server of a remote leg may have its file here, under the name of the leg.
+  const shown = legs[onlyLegShownAs(legs, word) ?? -1];
+  if (shown !== undefined && isNbdUri(shown.path)) return false;
   const file = resolvePlace(cwd, word);
   return existsSync(file) && !legs.some(({ path }, index) => path === file || word === `${index}`);
 }

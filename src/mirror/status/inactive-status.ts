@@ -210,6 +210,7 @@ export function damagedMirrorIn(
     ...definition,
     primary: primary ?? definition.source,
     hasSums: checksums !== null,
+    hasServedSums: definition.log.type === 'etcd',
     isHealingStopped: checksums?.healingStopped === true,
     isRescued: checksums?.awaitsCheck === true,
     beforeRepair: needsDaemon ? activate : null,
