@@ -27,9 +27,10 @@ export type IoOutcome = 'ok' | 'failed' | 'noSpace';
 
 /**
  * `unreadable`: the leg answers that it cannot read some sector. `rejected`: the same, because the sector
- * fails a checksum of that leg. `damaged`: a block fails the checksum of the mirror. `failed`: any other error.
+ * fails a checksum of that leg. `undecided`: the same, but a crash of its server may explain that. `damaged`: a
+ * block fails the checksum of the mirror. `failed`: any other error.
  */
-export type SectorRead = 'ok' | 'unreadable' | 'rejected' | 'damaged' | 'failed';
+export type SectorRead = 'ok' | 'unreadable' | 'rejected' | 'undecided' | 'damaged' | 'failed';
 
 /** The three requests that change data. All are marked in the log, ordered and mirrored alike. */
 export type WriteVerb = 'write' | 'zero' | 'discard';

@@ -9,7 +9,7 @@ import { sumsOf } from '../../io/block-sums.ts';
 import { type CopyAccess, release, type Steps } from '../../io/copy/copy-access.ts';
 import { findOverwritten, type Overwritten } from '../../io/copy/overwritten.ts';
 import { mayContainHole } from '../../io/leg-ends.ts';
-import { FAILED_CHECKSUM, isMediumError } from '../../io/syscalls/io-error.ts';
+import { FAILED_CHECKSUM, isMediumError, UNDECIDED } from '../../io/syscalls/io-error.ts';
 
 export interface TransferOutcome {
   readonly readError: IoError | null;
@@ -60,5 +60,6 @@ export function* transferSectors(
 export function sectorReadOf(error: IoError | null): SectorRead {
   if (error === null) return 'ok';
   if (error.code === FAILED_CHECKSUM) return 'rejected';
+  if (error.code === UNDECIDED) return 'undecided';
   return isMediumError(error) ? 'unreadable' : 'failed';
 }

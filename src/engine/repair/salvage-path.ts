@@ -26,7 +26,7 @@ import {
   withoutBytes,
 } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
-import { IMPOSSIBLE_SUM, UNKNOWN_SUM } from '../../core/sums.ts';
+import { IMPOSSIBLE_SUM, marksDamage, UNKNOWN_SUM } from '../../core/sums.ts';
 import { byteCount, byteOffset, type LegIndex, type RegionIndex } from '../../core/units.ts';
 import type { BlockFinding } from '../checksums/judge-blocks.ts';
 import type { Input, SectorRead } from '../input.ts';
@@ -49,7 +49,7 @@ import { permitOverwrite, withoutTargets } from './overwrite-gate.ts';
 import { RejectedBlocks } from './rejected-blocks.ts';
 import type { Remainder, Transfer, Transfers } from './salvage.ts';
 import { PIECE_SECTORS, salvage } from './salvage.ts';
-import { isLastResort } from './stale-bytes.ts';
+import { isLastResort, takeRewritten } from './stale-bytes.ts';
 
 /** A disk that fails every read must not displace other events, or fill the queue of the hooks. */
 const UNREADABLE_EVENTS_MAX = 32;
@@ -295,6 +295,8 @@ export class SalvagePath {
   #sumsFor(job: Job, { source, ...range }: Transfer): Int32Array | null {
     if (source === null || !this.#isWhole(range)) return null;
     const sums = this.#state.expectedSums(range);
+    if (sums !== null && source === job.chosen)
+      return sums.map((sum) => (marksDamage(sum) ? UNKNOWN_SUM : sum));
     if (sums === null || !this.#needsProof(job, source)) return sums;
     return sums.map((sum) => (sum === UNKNOWN_SUM ? IMPOSSIBLE_SUM : sum));
   }
@@ -332,7 +334,8 @@ export class SalvagePath {
       if (this.#needsProof(job, source) && !this.#isWhole(transfer)) return goOn('damaged');
       const expected = this.#sumsFor(job, transfer);
       this.#checkTransfer(job, transfer, expected);
-      job.resume = (result, isUnsaved) => {
+      job.resume = (answer, isUnsaved) => {
+        const result = answer === 'undecided' ? this.#decide(transfer) : answer;
         if (isUnsaved) job.keptTargets = union(job.keptTargets, targets);
         const carried = isUnsaved ? { ...transfer, targets: NO_LEGS } : transfer;
         this.#ruleOut(job, carried, result, expected);
@@ -343,6 +346,11 @@ export class SalvagePath {
       };
       this.#emit(job, transfer, expected, permit);
     });
+  }
+
+  /** A crash does not clear a block that was known to be corrupt. Any other block needs a verification first. */
+  #decide({ source, ...range }: Transfer): SectorRead {
+    return has(this.#state.damage.wrongIn(range), source as LegIndex) ? 'rejected' : 'failed';
   }
 
   /** A salvage overwrites legs that are in sync without a mark in the log, so its data must be current. */
@@ -404,7 +412,8 @@ export class SalvagePath {
   #isSoundPart({ source, ...range }: Transfer): boolean {
     const [block] = this.#state.blocksOf([range]);
     if (source === null || block === undefined || this.#isWhole(range)) return false;
-    return this.#state.sums !== null && has(this.#state.damage.wrongIn(block), source);
+    const { sums, damage } = this.#state;
+    return sums !== null && has(without(damage.wrongIn(block), damage.wrongIn(range)), source);
   }
 
   #announce(job: Job, legs: LegMask): void {
@@ -473,7 +482,7 @@ export class SalvagePath {
     const { source: leg, offset, length } = transfer;
     const { syncMap, sectorBytes } = this.#state;
     if (leg === null || !has(syncMap.behindLegs(job.region), leg)) return;
-    const failsSum = read === 'rejected' || (read === 'damaged' && !sums?.includes(IMPOSSIBLE_SUM));
+    const failsSum = read === 'rejected' || (read === 'damaged' && !sums?.some(marksDamage));
     const isBad = read === 'unreadable' || failsSum;
     if (isBad && isInOneUnit(transfer, sectorBytes)) job.ruledOut.push({ leg, offset, length });
   }
@@ -497,15 +506,21 @@ export class SalvagePath {
     });
   }
 
-  *#takeChosen(job: Job, missing: ByteRanges): Transfers<Remainder> {
-    const { badBytes, syncMap } = this.#state;
+  *#takeChosen(job: Job, unread: ByteRanges): Transfers<Remainder> {
+    const { badBytes, damage, syncMap } = this.#state;
     const { choice } = badBytes;
-    let remainder: Remainder = { missing, isCertain: true };
-    if (choice === null || !isLastResort(syncMap, job.region, choice.leg)) return remainder;
+    if (choice === null || !isLastResort(syncMap, job.region, choice.leg))
+      return { missing: unread, isCertain: true };
     const current = syncMap.currentLegs(job.region);
+    const targets = union(job.targets, current);
+    const chosen = commonBytes(choice.ranges, unread);
+    const rewritten = yield* takeRewritten(chosen, current, targets, this.#state.sectorBytes);
+    if (rewritten === null) return { missing: unread, isCertain: false };
+    for (const part of rewritten) damage.remove(part, without(current, job.failedTargets));
+    let remainder: Remainder = { missing: withoutBytes(unread, rewritten), isCertain: true };
     job.chosen = choice.leg;
-    for (const part of commonBytes(choice.ranges, missing)) {
-      const rest = yield* this.#plan(part, [choice.leg], union(job.targets, current), NO_BYTES);
+    for (const part of withoutBytes(chosen, rewritten)) {
+      const rest = yield* this.#plan(part, [choice.leg], targets, NO_BYTES);
       // Clients read these legs, so the bytes stay unreadable unless they are rewritten there.
       if (intersection(job.failedTargets, current) !== NO_LEGS) break;
       remainder = {
@@ -514,7 +529,19 @@ export class SalvagePath {
       };
     }
     job.chosen = null;
+    this.#forgetDamageMarks(this.#state.blocksOf(chosen), remainder.missing);
     return remainder;
+  }
+
+  /** A sum that only marks a block as corrupt would fail the data that was just taken for it. */
+  #forgetDamageMarks(blocks: ByteRanges, missing: ByteRanges): void {
+    const { sums, sectorBytes } = this.#state;
+    for (const block of blocks.flatMap((range) => [...unitsOf(range, sectorBytes)])) {
+      if (overlaps(missing, block)) continue;
+      sums?.load(block, () => {
+        if (sums.get(block).some(marksDamage)) sums.forget(block);
+      });
+    }
   }
 
   /** Records what is missing of `range`. `done` gets true if that is nothing, or only lost bytes. */

@@ -160,6 +160,18 @@ test('a damaged block fails until writes have replaced all its parts', async () 
   expect(Buffer.from(await client.read(AT, BLOCK))).toEqual(blockOf(2));
 });
 
+test('sectors that were written into a damaged block can be read, also after a restart', async () => {
+  const before = await serve();
+  overwrite(file, AT, 'x');
+  await before.write(AT + 1024, Buffer.alloc(1024, 2));
+  await stop();
+  await listen();
+  const client = await connect('b/m/1');
+  expect(Buffer.from(await client.read(AT + 1025, 1023))).toEqual(Buffer.alloc(1023, 2));
+  await expect(client.read(AT + 1023, 2)).rejects.toThrow(FAILS);
+  await expect(client.read(AT + 2047, 2)).rejects.toThrow(FAILS);
+});
+
 test('an extent that the file system has lost is not read as zeroes', async () => {
   const client = await serve();
   execFileSync('fallocate', ['--punch-hole', '--offset', `${AT}`, '--length', `${BLOCK}`, file]);

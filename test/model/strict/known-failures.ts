@@ -11,12 +11,6 @@ interface KnownFailure {
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
-    kind: 'advice: no end of bytes-unreadable (failover, remote)',
-    fault: 'After a failback, status keeps advising a recovery skip --from that takes nothing.',
-    seed: 1669,
-    history: 'remote; corrupt b 25088+512; commit 25k+2k; stop; failover; mend',
-  },
-  {
     kind: 'good copy: overwritten by corruption (lost system disk)',
     fault:
       'Once the checksums are lost with the system disk, corruption overwrites a good block, which is not saved.',
@@ -84,12 +78,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     history: 'local; commit 32k+4k; fill host1 0; kill-daemon; boot; advice',
   },
   {
-    kind: 'refused: check --repair --from --regions exits with 75 for leg-damaged (etcd)',
-    fault: 'Status advises a repair from the good leg, which is refused because that leg is stale.',
-    seed: 2819,
-    history: 'etcd; fua 4k+4k; corrupt b 3584+512; power-cut host1; boot; stop; advice',
-  },
-  {
     kind: 'service: doubtful backup (live system)',
     fault:
       'Once a start from a live system has cost the checksums, a backup calls a block doubtful although an up-to-date leg has it.',
@@ -151,33 +139,5 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     seed: 357,
     history:
       'local; corrupt a 1k+512; kill-daemon; boot; commit 0+4k; kill-daemon; unplug b; boot; backup',
-  },
-  {
-    kind: 'read: lost write (crash and missing leg)',
-    fault:
-      'The only leg loses a write that was flushed just before a power cut. It is listed only as interrupted.',
-    history:
-      'local; commit 16k+4k; lose-write a 16k+4k; power-cut all state:all; unplug b; boot; read 0+48k',
-  },
-  {
-    kind: 'status: safe with stale data (partial write and missing leg, etcd)',
-    fault:
-      'The advised recovery skip --from undoes a small write into a block that its server rejects.',
-    history: 'etcd; corrupt b 28k+512; unplug a; commit 29k+512; wait; commit 30208+512; advice',
-  },
-  {
-    kind: 'status: safe with stale data (crash and missing leg, etcd)',
-    fault:
-      'The advised recovery skip --from undoes a small write into a block that its server rejects.',
-    history:
-      'etcd; unplug b; corrupt a 46k+512; commit 41k+512; advice; commit 46592+512; kill-daemon; boot; wait; power-cut all; boot; advice',
-  },
-  {
-    kind: 'status: needless grade (failover, remote)',
-    fault:
-      'A mirror that stops right after a resync does not tell a crashed server to close its zones.',
-    seed: 640,
-    history:
-      'remote; commit 31232+8k; power-cut host2; boot; mend; corrupt b 21k+512; stop; failover',
   },
 ];

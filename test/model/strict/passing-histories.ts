@@ -90,4 +90,20 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'local; commit 0+4k; lose-write b 0+4k; kill-daemon; audit',
   'status: safe with lost write (crash, etcd)':
     'etcd; commit 8k+4k; sleep 1; power-cut all; lose-write a 8k+4k; boot; wait',
+  'advice: no end of leg-held (crash and missing leg, etcd)':
+    'etcd; unplug b; corrupt a 46k+512; commit 41k+512; advice; commit 42k+512; power-cut all a:sectors b:pages log:pages state:pages; boot; advice; write 41472+4k; audit',
+  'read: corruption of all legs (crash)':
+    'local; corrupt all 3k+512; commit 8k+4k; kill-daemon; advice; read 0+48k',
+  'advice: no end of bytes-unreadable (failover, remote)':
+    'remote; corrupt b 25088+512; commit 25k+2k; stop; failover; mend',
+  'refused: check --repair --from --regions exits with 75 for leg-damaged (etcd)':
+    'etcd; fua 4k+4k; corrupt b 3584+512; power-cut host1; boot; stop; advice',
+  'read: lost write (crash and missing leg)':
+    'local; commit 16k+4k; lose-write a 16k+4k; power-cut all state:all; unplug b; boot; read 0+48k',
+  'status: safe with stale data (partial write and missing leg, etcd)':
+    'etcd; corrupt b 28k+512; unplug a; commit 29k+512; wait; commit 30208+512; advice',
+  'status: safe with stale data (crash and missing leg, etcd)':
+    'etcd; unplug b; corrupt a 46k+512; commit 41k+512; advice; commit 46592+512; kill-daemon; boot; wait; power-cut all; boot; advice',
+  'status: needless grade (failover, remote)':
+    'remote; commit 31232+8k; power-cut host2; boot; mend; corrupt b 21k+512; stop; failover',
 };

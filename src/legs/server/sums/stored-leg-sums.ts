@@ -18,7 +18,7 @@ import {
   unitsOf,
 } from '../../../core/byte-ranges.ts';
 import { attempt } from '../../../core/errors.ts';
-import { IMPOSSIBLE_SUM, UNKNOWN_SUM } from '../../../core/sums.ts';
+import { marksDamage, UNKNOWN_SUM } from '../../../core/sums.ts';
 import type { StoredSums } from '../../../engine/checksums/resume-sums.ts';
 import type { StoredTable } from '../../../engine/checksums/stored-table.ts';
 import { directoryRange, type SumDirectory } from '../../../engine/checksums/sum-directory.ts';
@@ -201,7 +201,8 @@ function matchesHead(path: string, { table, undecided }: FoundSums): boolean {
       const expected = table.readPage(page);
       return Array.from(sumsOf(file.read(offset, length))).every(
         (sum, block) =>
-          [sum, UNKNOWN_SUM, IMPOSSIBLE_SUM].includes(expected[block] as number) ||
+          [sum, UNKNOWN_SUM].includes(expected[block] as number) ||
+          marksDamage(expected[block] as number) ||
           overlaps(undecided, { offset: offset + block * blockBytes, length: blockBytes }),
       );
     }),

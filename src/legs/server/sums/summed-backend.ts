@@ -15,7 +15,14 @@
 
 import { type ByteRange, between, commonBytes, endOf } from '../../../core/byte-ranges.ts';
 import { invariant } from '../../../core/invariant.ts';
-import { type Sum, type Sums, UNKNOWN_SUM, VERDICTS, type Verdict } from '../../../core/sums.ts';
+import {
+  damagedSectors,
+  type Sum,
+  type Sums,
+  UNKNOWN_SUM,
+  VERDICTS,
+  type Verdict,
+} from '../../../core/sums.ts';
 import { type ByteCount, type ByteOffset, byteOffset, type LegIndex } from '../../../core/units.ts';
 import {
   type Histories,
@@ -33,10 +40,10 @@ import type {
   Operation,
   ReadOperation,
 } from '../../../io/backend.ts';
-import { sumsOf } from '../../../io/block-sums.ts';
-import { FAILED_CHECKSUM, ioError, UNDECIDED } from '../../../io/syscalls/io-error.ts';
+import { SUM_BLOCK_BYTES, sumsOf } from '../../../io/block-sums.ts';
+import { FAILED_CHECKSUM, ioError, isRejection, UNDECIDED } from '../../../io/syscalls/io-error.ts';
 import type { PayloadPool } from '../../../nbd/server/payload-buffers.ts';
-import { SummedWrites } from './summed-writes.ts';
+import { SummedWrites, sectorsIn } from './summed-writes.ts';
 
 /** Whole blocks, as an operation has read them. */
 interface Reading extends ByteRange {
@@ -90,13 +97,15 @@ export class SummedBackend implements Backend {
     this.#readBlocks(table, { ...read, offset: byteOffset(whole.offset), into }, ended);
   }
 
-  /** Reads all of `block`, and gives `read` its part of it. */
+  /** Reads all of `block`, and gives `read` its part of it. Sectors that were written since it became corrupt pass. */
   #readPart(table: SumTable, read: ReadOperation, block: ByteRange, done: Done): void {
     const range = { offset: read.offset, length: read.into.length };
     const [part = block] = commonBytes([block], [range]);
     const buffer = this.#buffers.take(block.length);
     const into = buffer.data(block.length);
-    this.#readBlocks(table, { ...read, offset: byteOffset(block.offset), into }, (error) => {
+    this.#readBlocks(table, { ...read, offset: byteOffset(block.offset), into }, (failure) => {
+      const isSound = isRejection(failure) && isRewritten(table, block, part);
+      const error = isSound ? null : failure;
       if (error === null) within(read.into, range, part).set(within(into, block, part));
       buffer.release();
       done(error);
@@ -192,6 +201,14 @@ export class SummedBackend implements Backend {
       done(error);
     });
   }
+}
+
+/** `block` is loaded, and fails its sum. */
+function isRewritten(table: SumTable, block: ByteRange, part: ByteRange): boolean {
+  const [sum = UNKNOWN_SUM] = table.get(block);
+  const before = sectorsIn(block, between(block.offset, part.offset));
+  const after = sectorsIn(block, between(endOf(part), block.offset + SUM_BLOCK_BYTES));
+  return (damagedSectors(sum) & ~before & ~after) === 0;
 }
 
 /** `range` is loaded, and was read with the sums `found`. */

@@ -10,28 +10,33 @@
  *   what it had                     its sum
  *   ─────────────────────────────── ───────────────────────────────────────────────────────────
  *   matches its sum                 that of this data with the payload laid over it
- *   fails its sum                   one that no data matches, until all its bytes were written
+ *   fails its sum                   one that names its corrupt sectors, until all were written
  *   has no sum, or cannot be read   none, because the rest of it may be damaged
  */
 
 import {
   type ByteRange,
-  type ByteRanges,
   between,
   commonBytes,
   endOf,
-  NO_BYTES,
   overlaps,
-  withoutBytes,
 } from '../../../core/byte-ranges.ts';
 import { partOf } from '../../../core/bytes.ts';
 import { invariant } from '../../../core/invariant.ts';
-import { IMPOSSIBLE_SUM, type Sum, type Sums, UNKNOWN_SUM, ZERO_SUM } from '../../../core/sums.ts';
-import { byteOffset } from '../../../core/units.ts';
+import {
+  damagedSectors,
+  marksDamage,
+  type Sum,
+  type Sums,
+  sumOfDamage,
+  UNKNOWN_SUM,
+  ZERO_SUM,
+} from '../../../core/sums.ts';
+import { byteOffset, SECTOR_BYTES } from '../../../core/units.ts';
 import { partialBlocks, wholeBlocks } from '../../../engine/checksums/sum-layout.ts';
 import type { SumTable } from '../../../engine/checksums/sum-table.ts';
 import type { Backend, Done, FlushOperation, WriteOperation } from '../../../io/backend.ts';
-import { overlaySums, sumsOf } from '../../../io/block-sums.ts';
+import { overlaySums, SUM_BLOCK_BYTES, sumsOf } from '../../../io/block-sums.ts';
 import { rangeOf, type Write } from '../../../io/removable/unflushed-writes.ts';
 import type { PayloadPool } from '../../../nbd/server/payload-buffers.ts';
 import { JournalLag } from './journal-lag.ts';
@@ -39,14 +44,9 @@ import { JournalLag } from './journal-lag.ts';
 /** A block that is written in part, and its sum after that. */
 interface Merge extends ByteRange {
   readonly sum: Sum;
-  /** The bytes that may still be damaged then. */
-  readonly damaged: ByteRanges;
 }
 
 const NO_MERGES: readonly Merge[] = [];
-
-/** Further blocks are mended only by a write of the whole block. */
-const DAMAGED_BLOCKS_MAX = 4096;
 
 export class SummedWrites {
   /** No mirror will ever write the bytes from here on. */
@@ -60,8 +60,8 @@ export class SummedWrites {
   /** The reads in flight that may give sums. What was read before a sum became unknown must not be its successor. */
   readonly #learning = new Set<ByteRange>();
   #lag = new JournalLag();
-  /** `Merge.damaged` by the offset of each block that has `IMPOSSIBLE_SUM`. Absent: all its bytes. */
-  readonly #damaged = new Map<number, ByteRanges>();
+  /** The offsets of the blocks that failed their sums when they were written in part after a crash. */
+  readonly #damaged = new Set<number>();
   #table: SumTable | null = null;
   /** Counts the events after which the leg may lack a write that was in flight, although that succeeds. */
   #doubts = 0;
@@ -96,9 +96,8 @@ export class SummedWrites {
     }
   }
 
-  /** The first bytes of the blocks that failed their sums when they were written in part. */
   get damagedOffsets(): number[] {
-    return [...this.#damaged.keys()];
+    return [...this.#damaged];
   }
 
   /** The leg may have lost its cache. The other blocks keep their sums: a failing disk needs them most. */
@@ -198,12 +197,11 @@ export class SummedWrites {
     if (whole.length > 0)
       table.put(whole, write.kind === 'zero' ? ZERO_SUM : sumsOf(payloadIn(write, whole)));
     for (const merge of merges) {
-      const { offset, sum, damaged } = merge;
+      const { offset, sum } = merge;
       if (sum === UNKNOWN_SUM) this.#stopLearning(merge);
       table.put(merge, [sum]);
       this.#damaged.delete(offset);
-      const isKept = sum === IMPOSSIBLE_SUM && this.#damaged.size < DAMAGED_BLOCKS_MAX;
-      if (isKept) this.#damaged.set(offset, damaged);
+      if (marksDamage(sum) && table.journal.zones.isHeld(offset)) this.#damaged.add(offset);
     }
   }
 
@@ -244,19 +242,26 @@ export class SummedWrites {
       const { before, after } = overlaySums(into, part.offset - block.offset, written);
       buffer.release();
       if (error !== null || expected === UNKNOWN_SUM) {
-        done({ ...block, sum: UNKNOWN_SUM, damaged: NO_BYTES });
+        done({ ...block, sum: UNKNOWN_SUM });
         return;
       }
       const isRight = before === expected || after === expected;
-      const damaged = isRight ? NO_BYTES : withoutBytes(this.#damagedIn(block, expected), [part]);
-      done({ ...block, sum: damaged.length === 0 ? after : IMPOSSIBLE_SUM, damaged });
+      const unused = between(
+        Math.min(this.usedBytes, endOf(block)),
+        block.offset + SUM_BLOCK_BYTES,
+      );
+      const sound = sectorsIn(block, part) | sectorsIn(block, unused);
+      const damaged = isRight ? 0 : damagedSectors(expected) & ~sound;
+      done({ ...block, sum: damaged === 0 ? after : sumOfDamage(damaged) });
     });
   }
+}
 
-  #damagedIn(block: ByteRange, expected: Sum): ByteRanges {
-    const known = expected === IMPOSSIBLE_SUM ? this.#damaged.get(block.offset) : undefined;
-    return commonBytes(known ?? [block], [between(0, Math.min(this.usedBytes, endOf(block)))]);
-  }
+/** One bit for each sector of `block` that lies wholly in `part`. */
+export function sectorsIn(block: ByteRange, part: ByteRange): number {
+  const first = Math.max(0, Math.ceil((part.offset - block.offset) / SECTOR_BYTES));
+  const end = Math.floor((endOf(part) - block.offset) / SECTOR_BYTES);
+  return Math.max(0, 2 ** end - 2 ** first);
 }
 
 function payloadIn({ offset, from }: WriteOperation, part: ByteRange): Uint8Array {
@@ -264,8 +269,7 @@ function payloadIn({ offset, from }: WriteOperation, part: ByteRange): Uint8Arra
 }
 
 function keepUnchanged(table: SumTable, blocks: ByteRange, next: Sums): void {
-  const isKept = (sum: Sum, block: number): boolean =>
-    sum === next[block] || sum === IMPOSSIBLE_SUM;
+  const isKept = (sum: Sum, block: number): boolean => sum === next[block] || marksDamage(sum);
   const kept = table.get(blocks).map((sum, block) => (isKept(sum, block) ? sum : UNKNOWN_SUM));
   table.put(blocks, kept);
 }
