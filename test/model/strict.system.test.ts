@@ -76,6 +76,8 @@ test('a history prints the same each time, whatever has run before', async () =>
   expect(await transcriptOf(`remote; ${POWER_CUT}`)).toEqual(first);
 });
 
+const ONE_CORRUPT_LEG = 'local; commit 16k+4k; corrupt a 20k+512; power-cut all; destroy b; boot';
+
 test.each([
   {
     bug: 'a server does not verify what it reads',
@@ -200,6 +202,33 @@ test.each([
     ],
     history: 'local; corrupt all 20k+512; read 0+48k',
     kind: 'read: corruption of all legs (no other fault)',
+  },
+  {
+    bug: 'an older candidate on one leg is not listed',
+    patches: [{ text: /why: "checksum",\s*grade: "interrupted"/, by: 'why: "checksum"' }],
+    history:
+      'local; commit 16k+4k; lose-write a 16k+4k; power-cut all state:all; unplug b; boot; read 0+48k',
+    kind: 'read: lost write (crash and missing leg)',
+  },
+  {
+    bug: 'a write to a part of a block ends its grade',
+    patches: [
+      { text: 'trust.endGrades(piece)', by: 'trust.endGrades(this.#state.blocksOf([piece])[0])' },
+    ],
+    history: `${ONE_CORRUPT_LEG}; read 0+48k; commit 22k+512; read 0+48k`,
+    kind: 'read: corruption (crash and missing leg)',
+  },
+  {
+    bug: 'a decision gets its checksum before its grade is durable',
+    patches: [{ text: 'return grades.length > 0 && !this.#state.isReadOnly', by: 'return false' }],
+    history: `${ONE_CORRUPT_LEG}; read 20k+4k | 4; kill-daemon; boot; read 0+48k`,
+    kind: 'read: corruption (crash and missing leg)',
+  },
+  {
+    bug: 'a decision does not rewrite the losers',
+    patches: [{ text: 'if (all.every(({ wrong }) => wrong === 0) ||', by: 'if (true ||' }],
+    history: 'local; write 16k+4k; sleep 1; power-cut all a:all; boot; read 16k+4k; wait',
+    kind: 'no owner: out-of-sync (crash)',
   },
 ])('a new kind is reported if $bug', async ({ patches, history, kind }) => {
   const planted = new Machine(plantBugs(PROGRAM, patches));

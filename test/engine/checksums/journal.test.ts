@@ -143,6 +143,20 @@ test('a power cut during any write of a checkpoint loses no sum', () => {
   expect(sumsIn(replay(client.open.file))).toEqual(client.expected);
 });
 
+test('a checkpoint waits for the decision on blocks that a crash has left with several candidates', () => {
+  const crashed = new TableInFile().write(blocks(60), [1]).flushLegs().write(blocks(60), [2]);
+  const client = new Client();
+  client.open = new TableInFile(crashed.file);
+  client.open.table.journal.keepCandidates();
+  client
+    .write((PER_LAP * 3) / 4, 20)
+    .open.flushLegs()
+    .wait(1000);
+  expect(candidatesOf(client.open, 60)).toEqual([1]);
+  client.open.table.journal.setUndecided([]);
+  expect(candidatesOf(client.open.wait(1000), 60)).toEqual([]);
+});
+
 test('no sync begins while another is in flight, because only one would see an error', () => {
   const { table, inFlight } = new TableInFile();
   const purposes = () => inFlight.map(({ purpose }) => purpose);
