@@ -318,10 +318,19 @@ export class SalvagePath {
       done(next.value);
       return;
     }
-    const { region, mends } = job;
-    const transfer = this.#withoutKept(job, next.value);
-    const { source, offset, length } = transfer;
     const goOn = (result: SectorRead): void => this.#run(job, transfers, done, result);
+    this.#transfer(job, this.#withoutKept(job, next.value), goOn);
+  }
+
+  /** `isGraded`: its data counts as unverified, so the server of the source does not verify it. */
+  #transfer(
+    job: Job,
+    transfer: Transfer,
+    goOn: (read: SectorRead) => void,
+    isGraded = false,
+  ): void {
+    const { region, mends } = job;
+    const { source, offset, length } = transfer;
     const targets = without(transfer.targets, job.failedTargets);
     const request = {
       region,
@@ -335,6 +344,8 @@ export class SalvagePath {
       const expected = this.#sumsFor(job, transfer);
       this.#checkTransfer(job, transfer, expected);
       job.resume = (answer, isUnsaved) => {
+        if (answer === 'undecided' && source === job.chosen)
+          return this.#takeUnverified(job, transfer, goOn);
         const result = answer === 'undecided' ? this.#decide(transfer) : answer;
         if (isUnsaved) job.keptTargets = union(job.keptTargets, targets);
         const carried = isUnsaved ? { ...transfer, targets: NO_LEGS } : transfer;
@@ -344,8 +355,18 @@ export class SalvagePath {
         this.#recordDamage(job, carried, result);
         goOn(result);
       };
-      this.#emit(job, transfer, expected, permit);
+      this.#emit(job, transfer, expected, permit, isGraded);
     });
+  }
+
+  /** The chosen leg has crashed, and its block is either the last write before that or corrupt. */
+  #takeUnverified(job: Job, transfer: Transfer, goOn: (read: SectorRead) => void): void {
+    if (isInOneUnit(transfer, this.#state.sectorBytes)) {
+      this.#state.grade('unverified', this.#state.blocksOf([transfer]));
+      this.#stateWriter.whenDamageWritten(() => this.#transfer(job, transfer, goOn, true));
+    } else {
+      goOn('damaged');
+    }
   }
 
   /** A crash does not clear a block that was known to be corrupt. Any other block needs a verification first. */
@@ -385,7 +406,13 @@ export class SalvagePath {
     return source === null || (mayRun && this.#sourcesOf(region).includes(source));
   }
 
-  #emit(job: Job, transfer: Transfer, sums: Int32Array | null, permit: Overwrite): void {
+  #emit(
+    job: Job,
+    transfer: Transfer,
+    sums: Int32Array | null,
+    permit: Overwrite,
+    isGraded: boolean,
+  ): void {
     const { source, offset, length } = transfer;
     const { region } = job;
     const { syncMap, damage } = this.#state;
@@ -404,7 +431,7 @@ export class SalvagePath {
       // The transfer removes these bytes from the target's record of damage, so they must be durable.
       fua: union(rewritten, intersection(targets, damage.doubtedIn(transfer))) !== NO_LEGS,
       sums,
-      ...((job.isJudged || this.#isSoundPart(transfer)) && { isRaw: true }),
+      ...((isGraded || job.isJudged || this.#isSoundPart(transfer)) && { isRaw: true }),
     });
   }
 
