@@ -127,6 +127,8 @@ export type Input =
       readonly readFailed: boolean;
       /** The copy has stopped at data that fails the effect's `sums`, or on which a server awaits a decision. */
       readonly isDamaged?: boolean | undefined;
+      /** The copy has stopped before it overwrote data that the server of a target rejects. */
+      readonly isUnexplained?: boolean | undefined;
       /** Those of the data, if the effect had `sums` and all of it was copied. */
       readonly sums?: Sums | undefined;
       readonly failedTargets: LegMask;

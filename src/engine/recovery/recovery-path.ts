@@ -366,10 +366,17 @@ export class RecoveryPath {
     else if (readFailed) this.#salvageCopy(copy, source);
     else if (isDamaged) this.#passOverDamage(copy);
     else if (!isInSync) this.#endCopy(copy, false);
+    else if (input.isUnexplained) this.#copyAgainAndSave(copy, pass);
     else {
       this.#state.damage.removeUnreadable(piece, maskOf(source));
       this.#learnAndGoOn(copy, pass, sums);
     }
+  }
+
+  /** Somebody may have written to a target while its server was down, for example in a rescue system. */
+  #copyAgainAndSave(copy: RegionCopy, pass: CopyPass): void {
+    this.#state.trust.keepDifferences([pass.piece], copy.lacking);
+    this.#copyPiece(copy, pass);
   }
 
   #learnAndGoOn(copy: RegionCopy, { source, piece, rest }: CopyPass, sums?: Sums): void {
@@ -601,7 +608,11 @@ export class RecoveryPath {
       this.#endCopy(copy, true, maskOf(source));
       return;
     }
-    const piece = next.value;
+    this.#copyPiece(copy, { source, piece: next.value, rest });
+  }
+
+  #copyPiece(copy: RegionCopy, { source, piece, rest }: CopyPass): void {
+    const [state, { region }] = [this.#state, copy];
     const emit = (permit: Overwrite): void => {
       const isAway = without(copy.lacking, state.syncMap.onlineLegs) !== NO_LEGS;
       if (isAway || !has(state.syncMap.usableLegs(region), source)) {

@@ -5,7 +5,7 @@
 
 import { type ByteRange, between, endOf } from '../../core/byte-ranges.ts';
 import { byteCount, byteOffset, type LegIndex } from '../../core/units.ts';
-import type { DigestOperation, ReadOperation } from '../backend.ts';
+import type { DigestOperation, IoError, ReadOperation } from '../backend.ts';
 import { areZeroes, digestAt, digestsLength, FINE_BYTES } from '../block-digests.ts';
 import type { Steps } from './copy-access.ts';
 
@@ -98,13 +98,16 @@ export interface Differences {
   readonly shareData: boolean;
 }
 
-/** Compares the digests of two legs. Null: one has sent none, for example because of a bad sector. */
+export type OnError = (error: IoError | null) => void;
+
+/** Compares the digests of two legs. `onError` gets the results of the second. Null: one has sent none, for example because of a bad sector. */
 export function* findDifferences(
   legs: readonly [LegIndex, LegIndex],
   piece: ByteRange,
+  onError?: OnError,
 ): Steps<Differences | null> {
   const blocks = new BlockSet(piece);
-  const shareData = yield* deleteEqual(legs, blocks, COARSE_BYTES);
+  const shareData = yield* deleteEqual(legs, blocks, COARSE_BYTES, onError);
   if (shareData === null) return null;
   if (shareData && !blocks.isEmpty) yield* deleteEqual(legs, blocks, FINE_BYTES);
   return { blocks, shareData };
@@ -115,6 +118,7 @@ function* deleteEqual(
   legs: readonly [LegIndex, LegIndex],
   blocks: BlockSet,
   blockBytes: number,
+  onError?: OnError,
 ): Steps<boolean | null> {
   const pairs = blocks.ranges().map((range) => ({
     range,
@@ -122,6 +126,7 @@ function* deleteEqual(
     other: digestOperation(legs[1], range, blockBytes),
   }));
   const errors = yield pairs.flatMap(({ one, other }) => [one, other]);
+  for (const pair of pairs.keys()) onError?.(errors[2 * pair + 1] ?? null);
   if (errors.some((error) => error !== null)) return null;
   let shareData = false;
   for (const { range, one, other } of pairs) {
@@ -135,9 +140,14 @@ function* deleteEqual(
 }
 
 /** The parts of `piece` that are known to read as zeroes. */
-export function* findZeroes(leg: LegIndex, piece: ByteRange): Steps<ByteRange[]> {
+export function* findZeroes(
+  leg: LegIndex,
+  piece: ByteRange,
+  onError?: OnError,
+): Steps<ByteRange[]> {
   const operation = digestOperation(leg, piece, COARSE_BYTES);
-  const [error] = yield [operation];
+  const [error = null] = yield [operation];
+  onError?.(error);
   if (error !== null) return [];
   const parts = partsOf(piece, COARSE_BYTES);
   return parts.filter((_, block) => areZeroes(digestAt(operation.into, block)));

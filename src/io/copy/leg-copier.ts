@@ -30,7 +30,7 @@ import {
 import type { IoError, WriteOperation, ZeroOperation } from '../backend.ts';
 import { areZeroes, FINE_BYTES } from '../block-digests.ts';
 import { SUM_BLOCK_BYTES, sumsOf } from '../block-sums.ts';
-import { UNDECIDED } from '../syscalls/io-error.ts';
+import { FAILED_CHECKSUM, UNDECIDED } from '../syscalls/io-error.ts';
 import {
   type CopyAccess,
   type CopyOperation,
@@ -46,6 +46,7 @@ import {
   BlockSet,
   findDifferences,
   findZeroes,
+  type OnError,
   partsOf,
   readOperations,
 } from './differing-blocks.ts';
@@ -67,12 +68,18 @@ export interface CopyJob {
   readonly sums?: Sums | undefined;
   /** As `CopyOptions.compares`, for this job. */
   readonly compares?: boolean | undefined;
-  /** These targets are not written. The outcome says where they would have changed. */
+  /**
+   * These targets are not written. The outcome says where they would have changed. Without this list, the
+   * copy ends with `TARGET_FAILS_SUMS` where the server of a target rejects the digests of its own data.
+   */
   readonly spared?: readonly LegIndex[] | undefined;
 }
 
 /** The code of a `readError`: the data has failed `CopyJob.sums` or the checksums of a server, and needs a survey. */
 export const FAILS_SUMS = 'EFAILSSUMS';
+
+/** The code of a `readError`: no missed write explains the data of a target, so it should be saved first. */
+export const TARGET_FAILS_SUMS = 'ETARGETFAILSSUMS';
 
 export interface CopyOutcome {
   /** The source could not be read; nothing was copied from that byte on. */
@@ -266,7 +273,7 @@ class PieceCopier {
     verify(errors, hole);
     if (errors.readError !== null) return;
     const legs = writable(errors);
-    const ranges = yield* together(legs.map((leg) => this.#findData(errors.job, leg, hole)));
+    const ranges = yield* together(legs.map((leg) => this.#findData(errors, leg, hole)));
     const zeroes = legs.flatMap((leg, place) =>
       (ranges[place] as ByteRanges).map((range) => this.#zeroOperation(leg, range)),
     );
@@ -277,9 +284,7 @@ class PieceCopier {
   /** `holes`: those of the source within `piece`, which has at most `PIECE_BYTES`. */
   *copyData(errors: CopyErrors, piece: ByteRange, holes: readonly ByteRange[]): Steps<void> {
     const { source } = errors.job;
-    const targets = yield* together(
-      writable(errors).map((leg) => this.#plan(errors.job, leg, piece)),
-    );
+    const targets = yield* together(writable(errors).map((leg) => this.#plan(errors, leg, piece)));
     const isWanted = (from: number): boolean =>
       errors.sums !== undefined || targets.some(({ blocks }) => blocks.has(from));
     const wanted = new BlockSet(piece, isWanted);
@@ -325,10 +330,14 @@ class PieceCopier {
     return this.#compares || job.compares === true;
   }
 
-  *#plan(job: CopyJob, leg: LegIndex, piece: ByteRange): Steps<Target> {
+  *#plan(errors: CopyErrors, leg: LegIndex, piece: ByteRange): Steps<Target> {
+    const { job } = errors;
     const { source, isUnflushed } = job;
     const whole = { leg, blocks: new BlockSet(piece), isCompared: false };
     const traits = [source, leg].map((one) => this.#access.traitsOf(one));
+    // The digests of the source cannot be compared, but those of the target still verify it.
+    if (isUnflushed && this.#access.traitsOf(leg).hasVerdicts)
+      yield* findZeroes(leg, piece, stopIfRejected(errors));
     if (isUnflushed === true || !traits.some(({ isRemote }) => isRemote)) return whole;
     if (!traits.every(({ hasDigests }) => hasDigests)) return whole;
     const misses = this.#misses.get(leg) ?? { count: 0, skips: 0 };
@@ -337,7 +346,7 @@ class PieceCopier {
       misses.skips -= 1;
       return whole;
     }
-    const found = yield* findDifferences([source, leg], piece);
+    const found = yield* findDifferences([source, leg], piece, stopIfRejected(errors));
     if (found === null) return whole;
     misses.count = found.shareData || found.blocks.isEmpty ? 0 : misses.count + 1;
     misses.skips = Math.min(Math.floor(misses.count / MISSES_PER_SKIP), SKIPS_MAX);
@@ -400,13 +409,14 @@ class PieceCopier {
   }
 
   /** The parts of `range` that are not known to read as zeroes. */
-  *#findData(job: CopyJob, leg: LegIndex, range: ByteRange): Steps<ByteRanges> {
+  *#findData(errors: CopyErrors, leg: LegIndex, range: ByteRange): Steps<ByteRanges> {
     const ranges = withoutBytes([range], (yield* this.#holes.within(leg, range)).holes);
     const { space } = this.#access.traitsOf(leg);
-    if (space === undefined || (space === 'preallocated' && !this.#comparesIn(job))) return ranges;
+    if (space === undefined || (space === 'preallocated' && !this.#comparesIn(errors.job)))
+      return ranges;
     const rest: ByteRange[] = [];
     for (const piece of ranges.flatMap((part) => partsOf(part, PIECE_BYTES))) {
-      rest.push(...withoutBytes([piece], yield* findZeroes(leg, piece)));
+      rest.push(...withoutBytes([piece], yield* findZeroes(leg, piece, stopIfRejected(errors))));
     }
     return rest;
   }
@@ -455,6 +465,13 @@ function verify(
 function stopIfUndecided(errors: CopyErrors, error: IoError | null): void {
   if (error?.code === UNDECIDED) errors.readError ??= { ...error, code: FAILS_SUMS };
 }
+
+const stopIfRejected =
+  (errors: CopyErrors): OnError =>
+  (error) => {
+    if (error?.code === FAILED_CHECKSUM && errors.job.spared === undefined)
+      errors.readError ??= { ...error, code: TARGET_FAILS_SUMS };
+  };
 
 function writable({ job, writeErrors }: CopyErrors): LegIndex[] {
   return job.targets.filter((_, place) => writeErrors[place] === null);

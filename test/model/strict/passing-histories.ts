@@ -104,6 +104,10 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'etcd; corrupt b 28k+512; unplug a; commit 29k+512; wait; commit 30208+512; advice',
   'status: safe with stale data (crash and missing leg, etcd)':
     'etcd; unplug b; corrupt a 46k+512; commit 41k+512; advice; commit 46592+512; kill-daemon; boot; wait; power-cut all; boot; advice',
+  'a resync saves a direct write that the server of a stale leg rejects':
+    'etcd; power-cut all; write-directly a 36k+4k; unplug a; boot; write 22k+10496; plug a; sleep 4',
+  'advice: no end of bytes-unreadable (crash and missing leg, etcd)':
+    'etcd; corrupt b 17k+512; write 19k+6k; power-cut host1 state:all; audit',
   'status: needless grade (failover, remote)':
     'remote; commit 31232+8k; power-cut host2; boot; mend; corrupt b 21k+512; stop; failover',
 };
