@@ -49,57 +49,11 @@ import { permitOverwrite, withoutTargets } from './overwrite-gate.ts';
 import { RejectedBlocks } from './rejected-blocks.ts';
 import type { Remainder, Transfer, Transfers } from './salvage.ts';
 import { PIECE_SECTORS, salvage } from './salvage.ts';
+import { type Job, recordTransfer, reportRejected, type SalvageRequest } from './salvage-job.ts';
 import { isLastResort, takeRewritten } from './stale-bytes.ts';
 
 /** A disk that fails every read must not displace other events, or fill the queue of the hooks. */
 const UNREADABLE_EVENTS_MAX = 32;
-
-export interface SalvageOutcome {
-  /** Each sector was read from some leg, or is lost. */
-  readonly isComplete: boolean;
-  /** The legs whose data was used. */
-  readonly suppliers: LegMask;
-  /** The legs on which a write has failed, including legs in sync whose bad sector was not rewritten. */
-  readonly failedTargets: LegMask;
-}
-
-interface SalvageRequest {
-  readonly region: RegionIndex;
-  /** The leg that has failed. It is read first, so all its bad sectors are rewritten. */
-  readonly suspect: LegIndex | null;
-  /** Legs that are out of sync, and get the whole region. */
-  readonly targets: LegMask;
-  /** The administrator has asked for a repair, so the suspect also gets what it has wrong. */
-  readonly repairs?: boolean;
-  /** The owner may want the blocks that the suspect rejects, so they are only recorded. */
-  readonly keepsRejected?: boolean;
-  readonly isOfCheck?: boolean;
-  readonly done: (outcome: SalvageOutcome) => void;
-}
-
-interface Job extends SalvageRequest {
-  /** Null: it is not of `mend`. */
-  mends: 'heal' | 'repair' | null;
-  /** The source is the winner of a verification. */
-  isJudged: boolean;
-  /** The targets that keep their version of the present finding, because it could not be saved. */
-  keptTargets: LegMask;
-  /** A client's read may wait for the job, so the job continues while recovery is paused. */
-  readonly isUrgent: boolean;
-  suppliers: LegMask;
-  failedTargets: LegMask;
-  /** Legs whose read error was counted. */
-  failedSources: LegMask;
-  /** Legs for which the event `repair` was emitted. */
-  announced: LegMask;
-  /** The leg that is being read although it is behind, because the administrator has chosen it. */
-  chosen: LegIndex | null;
-  /** The sectors that a stale leg could not supply either, for `BadBytes.ruleOut`. */
-  readonly ruledOut: (ByteRange & { readonly leg: LegIndex })[];
-  readonly rejected: RejectedBlocks;
-  /** Continues after the transfer in flight. */
-  resume: ((read: SectorRead, isUnsaved: boolean) => void) | null;
-}
 
 export class SalvagePath {
   /** While true, each salvage ends incomplete after its transfer in flight. */
@@ -344,15 +298,11 @@ export class SalvagePath {
       const expected = this.#sumsFor(job, transfer);
       this.#checkTransfer(job, transfer, expected);
       job.resume = (answer, isUnsaved) => {
-        if (answer === 'undecided' && source === job.chosen)
-          return this.#takeUnverified(job, transfer, goOn);
-        const result = answer === 'undecided' ? this.#decide(transfer) : answer;
+        const result = this.#decide(job, transfer, answer);
+        if (result === 'undecided') return this.#takeUnverified(job, transfer, goOn);
         if (isUnsaved) job.keptTargets = union(job.keptTargets, targets);
         const carried = isUnsaved ? { ...transfer, targets: NO_LEGS } : transfer;
-        this.#ruleOut(job, carried, result, expected);
-        if (source !== null) this.#recordRead(job, source, result);
-        this.#recordRejection(job, carried, result);
-        this.#recordDamage(job, carried, result);
+        recordTransfer(this.#state, job, carried, result, expected);
         goOn(result);
       };
       this.#emit(job, transfer, expected, permit, isGraded);
@@ -370,7 +320,8 @@ export class SalvagePath {
   }
 
   /** A crash does not clear a block that was known to be corrupt. Any other block needs a verification first. */
-  #decide({ source, ...range }: Transfer): SectorRead {
+  #decide({ chosen }: Job, { source, ...range }: Transfer, answer: SectorRead): SectorRead {
+    if (answer !== 'undecided' || source === chosen) return answer;
     return has(this.#state.damage.wrongIn(range), source as LegIndex) ? 'rejected' : 'failed';
   }
 
@@ -449,69 +400,6 @@ export class SalvagePath {
       this.#state.emit({ kind: 'event', event: { event: 'repair', leg, region: job.region } });
     }
     job.announced = union(job.announced, legs);
-  }
-
-  #recordRead(job: Job, source: LegIndex, read: SectorRead): void {
-    if (read === 'ok') {
-      job.suppliers = union(job.suppliers, maskOf(source));
-    } else if (read !== 'damaged' && !has(job.failedSources, source)) {
-      job.failedSources = union(job.failedSources, maskOf(source));
-      this.#state.members.recordError(source, 'read');
-    }
-  }
-
-  #recordRejection(job: Job, { source, targets, ...range }: Transfer, read: SectorRead): void {
-    const { damage, syncMap, sectorBytes, sums } = this.#state;
-    if (source === null) return;
-    if (read === 'ok') job.rejected.noteSupply(range, source, without(targets, job.failedTargets));
-    if (read !== 'rejected' || !isInOneUnit(range, sectorBytes)) return;
-    const current = intersection(maskOf(source), syncMap.currentLegs(job.region));
-    if (current === NO_LEGS) return;
-    job.rejected.add(range, source);
-    // Without sums of the mirror, no `check --repair` could heal what is left after a stop.
-    if (sums === null) damage.countRejected(range, source);
-    else damage.countErrors(range, current);
-    damage.removeUnreadable(range, current);
-    damage.addWrong([range], current);
-  }
-
-  #reportRejected({ region, rejected, isOfCheck = false }: Job): void {
-    const damage = rejected.describe();
-    if (damage.length === 0) return;
-    for (const block of damage.filter(({ repaired }) => repaired)) {
-      this.#state.damage.recordHealed(region, block, block.legs);
-    }
-    this.#state.emit({ kind: 'event', event: { event: 'damage', region, damage, isOfCheck } });
-  }
-
-  #recordDamage({ region, failedTargets }: Job, transfer: Transfer, read: SectorRead): void {
-    const { damage, syncMap, sectorBytes } = this.#state;
-    const { source, targets, ...range } = transfer;
-    const from = source === null ? NO_LEGS : maskOf(source);
-    if (read === 'ok') {
-      const isRepair = intersection(targets, syncMap.inSyncLegs(region)) !== NO_LEGS;
-      if (isRepair) this.#state.eras?.noteRepair(range);
-      if (isRepair) this.#state.trust.rewritten.noteWrite(region, range);
-      damage.removeUnreadable(range, from);
-      damage.remove(range, without(targets, failedTargets));
-    } else if (isInOneUnit(range, sectorBytes)) {
-      const inSync = intersection(from, syncMap.inSyncLegs(region));
-      // An unconfirmed leg also counts as a copy of the data, so its bad sectors must be recorded, too.
-      const current = intersection(from, syncMap.currentLegs(region));
-      if (read === 'unreadable') damage.addUnreadable(range, current);
-      if (read === 'damaged' && !overlaps(this.#state.trust.unsettled.undecidedIn(region), range))
-        damage.addWrong([range], inSync);
-    }
-  }
-
-  /** Notes a sector that a stale leg cannot supply. One that only lacks a checksum may still be right. */
-  #ruleOut(job: Job, transfer: Transfer, read: SectorRead, sums: Int32Array | null): void {
-    const { source: leg, offset, length } = transfer;
-    const { syncMap, sectorBytes } = this.#state;
-    if (leg === null || !has(syncMap.behindLegs(job.region), leg)) return;
-    const failsSum = read === 'rejected' || (read === 'damaged' && !sums?.some(marksDamage));
-    const isBad = read === 'unreadable' || failsSum;
-    if (isBad && isInOneUnit(transfer, sectorBytes)) job.ruledOut.push({ leg, offset, length });
   }
 
   /** Reads missing bytes from the stale leg that the administrator has chosen, and records the rest. */
@@ -611,7 +499,7 @@ export class SalvagePath {
   #end(job: Job, isComplete: boolean): void {
     const { region, suppliers, failedTargets, done } = job;
     invariant(job.resume === null, 'a salvage ends after its last transfer');
-    this.#reportRejected(job);
+    reportRejected(this.#state, job);
     this.#jobs.delete(region);
     const { syncMap, log, legs } = this.#state;
     const inSync = syncMap.inSyncLegs(region);
