@@ -122,9 +122,7 @@ test.each([
   },
   {
     bug: 'an unproven version is not graded',
-    patches: [
-      { text: 'grade: possible.length > 1 ? "interrupted" : "unverified"', by: 'grade: void 0' },
-    ],
+    patches: [{ text: 'grade: isAlone ? "unverified" : "interrupted"', by: 'grade: void 0' }],
     history: 'local; commit 16k+4k; corrupt a 20k+512; power-cut all; destroy b; mend; read 0+48k',
     kind: 'status: safe with corruption (crash and missing leg)',
   },
@@ -132,7 +130,7 @@ test.each([
     bug: 'legs that both fail need the owner',
     patches: [
       {
-        text: 'grade: possible.length > 1 ? "interrupted" : "unverified"',
+        text: 'grade: isAlone ? "unverified" : "interrupted"',
         by: 'grade: "unverified"',
       },
     ],

@@ -100,11 +100,8 @@ function pickAfterCrash(possible: readonly Version[], block: BlockCase): Choice 
     return { winner: shared, why: 'majority', grade: 'interrupted' };
   if (shared !== undefined) return { winner: shared, why: 'majority' };
   if (best.age !== NO_CANDIDATE) return { winner: best, why: 'checksum', grade: 'interrupted' };
-  return {
-    winner: best,
-    why: 'primary',
-    grade: possible.length > 1 ? 'interrupted' : 'unverified',
-  };
+  const isAlone = !hasSeveral(intersection(legsIn(block.versions), block.upToDate));
+  return { winner: best, why: 'primary', grade: isAlone ? 'unverified' : 'interrupted' };
 }
 
 /**
@@ -115,8 +112,7 @@ function pickWithoutSum(possible: readonly Version[], block: BlockCase): Choice 
   const { versions, primary, voters } = block;
   if (among(versions, block.inSync).length > 1) return null;
   // A primary that could not be read may have other data, which clients would get later.
-  const read = versions.reduce((all, { legs }) => union(all, legs), NO_LEGS);
-  if (intersection(read, block.inSync) === NO_LEGS) return null;
+  if (intersection(legsIn(versions), block.inSync) === NO_LEGS) return null;
   const unsuspected = among(possible, without(block.upToDate, block.suspect));
   const best = unsuspected.length > 0 ? unsuspected : possible;
   const votesOf = (legs: LegMask): number => legsOf(intersection(legs, voters)).length;
@@ -126,6 +122,9 @@ function pickWithoutSum(possible: readonly Version[], block: BlockCase): Choice 
   const why = best.length < among(versions, block.upToDate).length ? 'record' : 'primary';
   return winner === undefined ? null : { winner, why };
 }
+
+const legsIn = (versions: readonly Version[]): LegMask =>
+  versions.reduce((all, { legs }) => union(all, legs), NO_LEGS);
 
 const among = (versions: readonly Version[], some: LegMask): Version[] =>
   versions.filter(({ legs }) => intersection(legs, some) !== NO_LEGS);

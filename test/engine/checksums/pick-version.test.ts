@@ -55,11 +55,11 @@ test.each([
   ['a', 'b', {}, 'b by primary, unverified'],
   ['a', 'bb', { upToDate: 0b01 }, 'b by primary, unverified'],
   ['ab', 'cb', { upToDate: 0b01 }, 'c by primary, unverified'],
-  ['a', 'bc', { corrupt: 0b01 }, 'c by primary, unverified'],
+  ['a', 'bc', { corrupt: 0b01 }, 'c by primary, interrupted'],
   ['a', 'bb', { corrupt: 0b11 }, 'none'],
   ['a', 'ba', { isIncomplete: true }, 'a by checksum'],
   ['a', 'ba', { isIncomplete: true, upToDate: 0b01 }, 'b by primary, unverified'],
-  ['a', 'ab', { isIncomplete: true, corrupt: 0b01 }, 'b by primary, unverified'],
+  ['a', 'ab', { isIncomplete: true, corrupt: 0b01 }, 'b by primary, interrupted'],
 ])('an undecided block with the sums %j, the legs %s and %j: %s', (sums, legs, facts, result) => {
   expect(pick(sums, legs, { isUndecided: true, inSync: 0b1, ...facts })).toBe(result);
 });

@@ -108,6 +108,8 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'etcd; power-cut all; write-directly a 36k+4k; unplug a; boot; write 22k+10496; plug a; sleep 4',
   'advice: no end of bytes-unreadable (crash and missing leg, etcd)':
     'etcd; corrupt b 17k+512; write 19k+6k; power-cut host1 state:all; audit',
+  'a power cut interrupts a write to a block that is corrupt on one leg':
+    'local; corrupt b 10k+512; kill-daemon; boot; write 14848+512; write 9728+4608; power-cut host1 state:all; boot',
   'status: needless grade (failover, remote)':
     'remote; commit 31232+8k; power-cut host2; boot; mend; corrupt b 21k+512; stop; failover',
 };
