@@ -132,6 +132,10 @@ export function withoutNote(damage: LegDamage, list: Note, ranges?: ByteRanges):
   return { ...damage, [list]: after?.length ? coarser(after) : undefined };
 }
 
+/** The unverified bytes of which this leg may have the good version. */
+export const mayVerify = ({ unverified, unexplained }: LegDamage = NO_DAMAGE): ByteRanges =>
+  commonBytes(unverified ?? NO_BYTES, unexplained ?? NO_BYTES);
+
 /** The bytes of the mirror that have this grade. */
 export function gradedBytes(records: readonly (LegDamage | undefined)[], grade: Grade): ByteRanges {
   return joinRanges(records.flatMap((record) => record?.[grade] ?? NO_BYTES));

@@ -1,9 +1,9 @@
 /** Finds the legs that recovery leaves alone because their version may be the right one, and advises on them. */
 
 import { type CommandWords, command, type Step, step } from '../core/advice.ts';
-import { type ByteRanges, commonBytes, NO_BYTES, withoutBytes } from '../core/byte-ranges.ts';
+import { withoutBytes } from '../core/byte-ranges.ts';
 import { legIndex } from '../core/units.ts';
-import { isHeldEverywhere, type LegDamage } from '../schema/damage-record.ts';
+import { isHeldEverywhere, mayVerify } from '../schema/damage-record.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
 import { formatByteRanges } from './bytes-problem.ts';
 import { actionToGiveUp, type DamagedMirror } from './damage-advice.ts';
@@ -22,9 +22,6 @@ export function findHeldLegs(seen: Observation): number[] {
     return !works && inSync.includes(legIndex(leg + 1)) ? [leg] : [];
   });
 }
-
-const mayVerify = ({ unverified = NO_BYTES, unexplained = NO_BYTES }: LegDamage): ByteRanges =>
-  commonBytes(unverified, unexplained);
 
 const isLeaving = ({ definition }: Observation, leg: number): boolean =>
   definition.legs[leg]?.stage === 'leaving';

@@ -47,11 +47,10 @@ function checksumsOf(status: MirrorStatus): Protection {
     const isKnown = !isUnknown(status, name) && (status.log.type !== 'etcd' || hasAnswered(status));
     return { name, state: isKnown ? 'off' : 'unknown', flaw: null };
   }
-  const { problem, healingStopped, coveredBytes, hintedBytes } = status.checksums;
+  const { problem, healingStopped, coveredBytes } = status.checksums;
   if (problem !== null) return { name, state: 'on', flaw: 'unusable' };
   if (healingStopped) return { name, state: 'on', flaw: 'healing has stopped' };
-  const isEmpty =
-    coveredBytes === 0 && !hintedBytes && !isUnknown(status, 'checksums.coveredBytes');
+  const isEmpty = coveredBytes === 0 && !isUnknown(status, 'checksums.coveredBytes');
   return { name, state: 'on', flaw: isEmpty ? 'cover nothing yet' : ofLegs };
 }
 

@@ -382,7 +382,7 @@ function describeChecksums(status: MirrorStatus): string[] {
   const { checksums, sizeBytes } = status;
   if (checksums === null) return [];
   if (isUnknown(status, 'checksums.coveredBytes')) return ['What the checksums cover is unknown.'];
-  const bytes = checksums.coveredBytes + (checksums.hintedBytes ?? 0);
+  const bytes = checksums.coveredBytes;
   return [`Checksums cover ${Math.floor((100 * bytes) / sizeBytes)} percent.`];
 }
 

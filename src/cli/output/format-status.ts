@@ -321,10 +321,9 @@ function formatChecksums(
 ): string {
   if (isUnknown(status, 'checksums.coveredBytes')) return 'on; what they cover is unknown';
   const { sizeBytes } = status;
-  const { coveredBytes, hintedBytes, healedBlocks, healingStopped } = checksums;
+  const { coveredBytes, healedBlocks, healingStopped } = checksums;
   return [
-    `checksums cover ${formatShare(coveredBytes + (hintedBytes ?? 0), sizeBytes)}`,
-    ...(hintedBytes ? [`recovery will confirm those of ${formatBytes(hintedBytes)}`] : []),
+    `checksums cover ${formatShare(coveredBytes, sizeBytes)}`,
     ...(healedBlocks ? [`healed blocks: ${formatCount(healedBlocks)}`] : []),
     ...(healingStopped ? ['healing has stopped'] : []),
   ].join(', ');

@@ -6,7 +6,6 @@
  */
 
 import { type Advice, command, formatStep, type Step, step } from '../../core/advice.ts';
-import { commonBytes } from '../../core/byte-ranges.ts';
 import {
   attempt,
   EXIT,
@@ -29,6 +28,7 @@ import type { DeviceGrowth } from '../../mirror/attach/grow-attached-device.ts';
 import type { PlannedMirrorChange } from '../../mirror/changes/change-mirror.ts';
 import { warnBeforeChange } from '../../mirror/check/client-caches.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
+import { mayVerify } from '../../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { formatPlace, keepsOneLeg } from '../../schema/definition.ts';
 import { typedName } from '../../schema/leg-names.ts';
@@ -182,9 +182,7 @@ function findStayingLeg(
 
 /** The leg may have the right version of blocks that a crash has left in doubt. */
 function mayDecideBlocks(paths: StatePaths, definition: MirrorDefinition, leg: number): boolean {
-  const { unverified = [], unexplained = [] } =
-    findStateFile(paths, definition)?.legs[leg]?.damage ?? {};
-  return commonBytes(unverified, unexplained).length > 0;
+  return mayVerify(findStateFile(paths, definition)?.legs[leg]?.damage).length > 0;
 }
 
 function formatAfterGrowth(attached: DeviceGrowth | null, step: string | undefined): string[] {

@@ -23,6 +23,7 @@ import { valueRuns } from '../../core/value-runs.ts';
 import {
   doubtedBytes,
   type LegDamage,
+  mayVerify,
   NO_DAMAGE,
   withSuspect,
 } from '../../schema/damage-record.ts';
@@ -229,8 +230,7 @@ function findUnconfirmed(
   staying: readonly LegCopy[],
 ): ByteRanges {
   const onOneLeg = staying.flatMap((_, at) => withoutSureCopy(undecided, staying.toSpliced(at, 1)));
-  const { unverified = NO_BYTES, unexplained = NO_BYTES } = damage;
-  return joinRanges([...onOneLeg, ...commonBytes(unverified, unexplained)]);
+  return joinRanges([...onOneLeg, ...mayVerify(damage)]);
 }
 
 /** What a named leg cannot read still comes from the others. */

@@ -231,7 +231,7 @@ export const NO_RECOVERY = {
 const checksumStatus = object({
   /** The bytes of the mirror that have a checksum. */
   coveredBytes: count,
-  /** Further bytes with a checksum, which a crash has left undecided; null while the mirror is active. */
+  /** Kept for scripts: 0, or null while the mirror is active. `coveredBytes` includes the undecided blocks. */
   hintedBytes: maybeCount,
   healedBlocks: maybeCount,
   /** Kept for scripts. Only a daemon up to 0.9.0 counts any. */

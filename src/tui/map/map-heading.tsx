@@ -83,7 +83,7 @@ export function MapTitle({ dashboard }: { readonly dashboard: Dashboard }) {
 function coveredShare(status: MirrorStatus): number | null {
   const { checksums, sizeBytes } = status;
   if (checksums === null || isUnknown(status, 'checksums.coveredBytes')) return null;
-  return (checksums.coveredBytes + (checksums.hintedBytes ?? 0)) / sizeBytes;
+  return checksums.coveredBytes / sizeBytes;
 }
 
 /** What a crash would cost and the share that has checksums, as far as they fit into `width`. */
