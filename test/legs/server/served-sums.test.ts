@@ -12,7 +12,12 @@ import { readReport } from '../../../src/legs/remote/ask-server.ts';
 import { LegServer } from '../../../src/legs/server/leg-server.ts';
 import { sealOf } from '../../../src/legs/server/sums/stored-leg-sums.ts';
 import { NbdClient } from '../../../src/nbd/client/nbd-client.ts';
-import { COMMAND, COMMAND_VERDICTS, LEG_FLAG } from '../../../src/nbd/protocol/constants.ts';
+import {
+  COMMAND,
+  COMMAND_FLAG,
+  COMMAND_VERDICTS,
+  LEG_FLAG,
+} from '../../../src/nbd/protocol/constants.ts';
 import { encodeLabel } from '../../../src/schema/leg-label.ts';
 import { readLegSums } from '../../../src/state-dir/read-sums.ts';
 import { writeSideFile } from '../../../src/state-dir/side-file.ts';
@@ -160,16 +165,22 @@ test('a damaged block fails until writes have replaced all its parts', async () 
   expect(Buffer.from(await client.read(AT, BLOCK))).toEqual(blockOf(2));
 });
 
-test('sectors that were written into a damaged block can be read, also after a restart', async () => {
+test('a repair can read the sectors that were written into a damaged block, also after a restart', async () => {
   const before = await serve();
   overwrite(file, AT, 'x');
   await before.write(AT + 1024, Buffer.alloc(1024, 2));
   await stop();
   await listen();
   const client = await connect('b/m/1');
-  expect(Buffer.from(await client.read(AT + 1025, 1023))).toEqual(Buffer.alloc(1023, 2));
-  await expect(client.read(AT + 1023, 2)).rejects.toThrow(FAILS);
-  await expect(client.read(AT + 2047, 2)).rejects.toThrow(FAILS);
+  const readUncached = async (offset: number, length: number) => {
+    const into = Buffer.alloc(length);
+    await client.request(COMMAND.READ, offset, length, { into, flags: COMMAND_FLAG.FUA });
+    return into;
+  };
+  expect(await readUncached(AT + 1025, 1023)).toEqual(Buffer.alloc(1023, 2));
+  await expect(readUncached(AT + 1023, 2)).rejects.toThrow(FAILS);
+  await expect(readUncached(AT + 2047, 2)).rejects.toThrow(FAILS);
+  await expect(client.read(AT + 1024, 512)).rejects.toThrow(FAILS);
 });
 
 test('an extent that the file system has lost is not read as zeroes', async () => {

@@ -97,14 +97,17 @@ export class SummedBackend implements Backend {
     this.#readBlocks(table, { ...read, offset: byteOffset(whole.offset), into }, ended);
   }
 
-  /** Reads all of `block`, and gives `read` its part of it. Sectors that were written since it became corrupt pass. */
+  /**
+   * Reads all of `block`, and gives `read` its part of it. Sectors that were written since the block became
+   * corrupt have no checksum, so only a repair gets them, which reads without the cache.
+   */
   #readPart(table: SumTable, read: ReadOperation, block: ByteRange, done: Done): void {
     const range = { offset: read.offset, length: read.into.length };
     const [part = block] = commonBytes([block], [range]);
     const buffer = this.#buffers.take(block.length);
     const into = buffer.data(block.length);
     this.#readBlocks(table, { ...read, offset: byteOffset(block.offset), into }, (failure) => {
-      const isSound = isRejection(failure) && isRewritten(table, block, part);
+      const isSound = read.uncached && isRejection(failure) && isRewritten(table, block, part);
       const error = isSound ? null : failure;
       if (error === null) within(read.into, range, part).set(within(into, block, part));
       buffer.release();

@@ -164,7 +164,7 @@ export class SummedWrites {
   #write(table: SumTable | null, write: Write, range: ByteRange, done: Done): void {
     const doubts = this.#doubts;
     const issue = (merges: readonly Merge[]): void =>
-      this.#leg.submit(write, (error) => {
+      this.#leg.submit(durableIfMarked(write, merges), (error) => {
         if (error === null && doubts === this.#doubts) {
           this.#record(table, write, range, merges);
           done(null);
@@ -256,6 +256,10 @@ export class SummedWrites {
     });
   }
 }
+
+/** The journal must not call a sector rewritten while a power cut can bring its corrupt data back. */
+const durableIfMarked = (write: Write, merges: readonly Merge[]): Write =>
+  merges.some(({ sum }) => marksDamage(sum)) ? { ...write, fua: true } : write;
 
 /** One bit for each sector of `block` that lies wholly in `part`. */
 export function sectorsIn(block: ByteRange, part: ByteRange): number {
