@@ -60,7 +60,7 @@ export class LosingVersions {
         );
         done({ ...first, readError, writeErrors });
       };
-      copier.run({ kind: 'copy', job: { ...job, targets, spared: [] }, done: ended });
+      copier.run({ kind: 'copy', job: { ...job, targets, isSaved: true }, done: ended });
     };
     const ended = (first: CopyOutcome): void => {
       const { readError, overwritten = [] } = first;

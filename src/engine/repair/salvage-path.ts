@@ -313,15 +313,18 @@ export class SalvagePath {
   #takeUnverified(job: Job, transfer: Transfer, goOn: (read: SectorRead) => void): void {
     if (isInOneUnit(transfer, this.#state.sectorBytes)) {
       this.#state.grade('unverified', this.#state.blocksOf([transfer]));
-      this.#stateWriter.whenDamageWritten(() => this.#transfer(job, transfer, goOn, true));
+      this.#stateWriter.whenDamageWritten((isDurable) =>
+        isDurable ? this.#transfer(job, transfer, goOn, true) : goOn('failed'),
+      );
     } else {
       goOn('damaged');
     }
   }
 
   /** A crash does not clear a block that was known to be corrupt. Any other block needs a verification first. */
-  #decide({ chosen }: Job, { source, ...range }: Transfer, answer: SectorRead): SectorRead {
-    if (answer !== 'undecided' || source === chosen) return answer;
+  #decide(job: Job, { source, ...range }: Transfer, answer: SectorRead): SectorRead {
+    if (answer !== 'undecided' || source === job.chosen) return answer;
+    if (this.#needsProof(job, source)) return 'damaged';
     return has(this.#state.damage.wrongIn(range), source as LegIndex) ? 'rejected' : 'failed';
   }
 
@@ -370,6 +373,7 @@ export class SalvagePath {
     job.failedTargets = union(job.failedTargets, without(transfer.targets, syncMap.onlineLegs));
     const targets = without(maskOfLegs(permit.targets), job.failedTargets);
     const rewritten = intersection(targets, syncMap.inSyncLegs(region));
+    const isProved = this.#needsProof(job, source) && sums?.some(marksDamage) === false;
     // A block that has failed its checksum is reported by its verification.
     if (source !== null) this.#announce(job, intersection(rewritten, job.failedSources));
     this.#state.emit({
@@ -382,7 +386,7 @@ export class SalvagePath {
       // The transfer removes these bytes from the target's record of damage, so they must be durable.
       fua: union(rewritten, intersection(targets, damage.doubtedIn(transfer))) !== NO_LEGS,
       sums,
-      ...((isGraded || job.isJudged || this.#isSoundPart(transfer)) && { isRaw: true }),
+      ...((isGraded || isProved || job.isJudged || this.#isSoundPart(transfer)) && { isRaw: true }),
     });
   }
 
@@ -429,7 +433,9 @@ export class SalvagePath {
     const current = syncMap.currentLegs(job.region);
     const targets = union(job.targets, current);
     const chosen = commonBytes(choice.ranges, unread);
-    const rewritten = yield* takeRewritten(chosen, current, targets, this.#state.sectorBytes);
+    const blocks = this.#state.blocksOf(chosen);
+    const sources = intersection(current, maskOfLegs(this.#sourcesOf(job.region)));
+    const rewritten = yield* takeRewritten(blocks, sources, targets, this.#state.sectorBytes);
     if (rewritten === null) return { missing: unread, isCertain: false };
     for (const part of rewritten) damage.remove(part, without(current, job.failedTargets));
     let remainder: Remainder = { missing: withoutBytes(unread, rewritten), isCertain: true };
@@ -444,7 +450,7 @@ export class SalvagePath {
       };
     }
     job.chosen = null;
-    this.#forgetDamageMarks(this.#state.blocksOf(chosen), remainder.missing);
+    this.#forgetDamageMarks(blocks, remainder.missing);
     return remainder;
   }
 

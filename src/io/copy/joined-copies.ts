@@ -24,9 +24,17 @@ export function continuesRun(task: Task, next: Task): boolean {
   return mannerOf(one) === mannerOf(other);
 }
 
-function mannerOf({ source, targets, spared, isUnflushed, compares, sums }: CopyJob): string {
+function mannerOf({
+  source,
+  targets,
+  spared,
+  isSaved,
+  isUnflushed,
+  compares,
+  sums,
+}: CopyJob): string {
   const flags = [isUnflushed === true, compares === true, sums !== undefined];
-  return JSON.stringify([source, targets, spared, flags]);
+  return JSON.stringify([source, targets, spared, isSaved, flags]);
 }
 
 /** Removes the first of `waiting` and the tasks that continue it, and carries them out. */

@@ -68,17 +68,16 @@ export interface CopyJob {
   readonly sums?: Sums | undefined;
   /** As `CopyOptions.compares`, for this job. */
   readonly compares?: boolean | undefined;
-  /**
-   * These targets are not written. The outcome says where they would have changed. Without this list, the
-   * copy ends with `TARGET_FAILS_SUMS` where the server of a target rejects the digests of its own data.
-   */
+  /** These targets are not written. The outcome says where they would have changed. */
   readonly spared?: readonly LegIndex[] | undefined;
+  /** What the targets have was saved, so it is overwritten even if their servers reject it. */
+  readonly isSaved?: boolean | undefined;
 }
 
 /** The code of a `readError`: the data has failed `CopyJob.sums` or the checksums of a server, and needs a survey. */
 export const FAILS_SUMS = 'EFAILSSUMS';
 
-/** The code of a `readError`: no missed write explains the data of a target, so it should be saved first. */
+/** The code of a `readError`: the server of a target rejects its data, which should be saved first. */
 export const TARGET_FAILS_SUMS = 'ETARGETFAILSSUMS';
 
 export interface CopyOutcome {
@@ -337,7 +336,7 @@ class PieceCopier {
     const traits = [source, leg].map((one) => this.#access.traitsOf(one));
     // The digests of the source cannot be compared, but those of the target still verify it.
     if (isUnflushed && this.#access.traitsOf(leg).hasVerdicts)
-      yield* findZeroes(leg, piece, stopIfRejected(errors));
+      yield* findZeroes(leg, piece, stopIfRejected(errors, leg));
     if (isUnflushed === true || !traits.some(({ isRemote }) => isRemote)) return whole;
     if (!traits.every(({ hasDigests }) => hasDigests)) return whole;
     const misses = this.#misses.get(leg) ?? { count: 0, skips: 0 };
@@ -346,7 +345,7 @@ class PieceCopier {
       misses.skips -= 1;
       return whole;
     }
-    const found = yield* findDifferences([source, leg], piece, stopIfRejected(errors));
+    const found = yield* findDifferences([source, leg], piece, stopIfRejected(errors, leg));
     if (found === null) return whole;
     misses.count = found.shareData || found.blocks.isEmpty ? 0 : misses.count + 1;
     misses.skips = Math.min(Math.floor(misses.count / MISSES_PER_SKIP), SKIPS_MAX);
@@ -416,7 +415,9 @@ class PieceCopier {
       return ranges;
     const rest: ByteRange[] = [];
     for (const piece of ranges.flatMap((part) => partsOf(part, PIECE_BYTES))) {
-      rest.push(...withoutBytes([piece], yield* findZeroes(leg, piece, stopIfRejected(errors))));
+      rest.push(
+        ...withoutBytes([piece], yield* findZeroes(leg, piece, stopIfRejected(errors, leg))),
+      );
     }
     return rest;
   }
@@ -467,9 +468,10 @@ function stopIfUndecided(errors: CopyErrors, error: IoError | null): void {
 }
 
 const stopIfRejected =
-  (errors: CopyErrors): OnError =>
+  (errors: CopyErrors, leg: LegIndex): OnError =>
   (error) => {
-    if (error?.code === FAILED_CHECKSUM && errors.job.spared === undefined)
+    const { spared, isSaved } = errors.job;
+    if (error?.code === FAILED_CHECKSUM && !isSaved && !spared?.includes(leg))
       errors.readError ??= { ...error, code: TARGET_FAILS_SUMS };
   };
 

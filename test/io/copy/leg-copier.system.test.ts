@@ -9,7 +9,12 @@ import { byteCount, byteOffset, legIndex, SECTOR_BYTES } from '../../../src/core
 import { sumsOf } from '../../../src/io/block-sums.ts';
 import type { CopyLeg } from '../../../src/io/copy/copy-access.ts';
 import { DescriptorAccess } from '../../../src/io/copy/descriptor-access.ts';
-import { type CopyOutcome, FAILS_SUMS, LegCopier } from '../../../src/io/copy/leg-copier.ts';
+import {
+  type CopyOutcome,
+  FAILS_SUMS,
+  LegCopier,
+  TARGET_FAILS_SUMS,
+} from '../../../src/io/copy/leg-copier.ts';
 import { enableDirectIo } from '../../../src/io/open/direct-io.ts';
 import type { OpenDevice } from '../../../src/io/open/open-device.ts';
 import { seekData } from '../../../src/io/syscalls/file-calls.ts';
@@ -467,14 +472,16 @@ test.each([
 });
 
 test.each([
-  { leg: 0, code: 'ECHECKSUM', manner: {}, stops: true },
-  { leg: 0, code: 'EUNDECIDED', manner: {}, stops: true },
-  { leg: 1, code: 'EUNDECIDED', manner: { compares: true }, stops: true },
-  { leg: 1, code: 'EUNDECIDED', manner: { spared: [legIndex(1)] }, stops: true },
-  { leg: 1, code: 'EUNDECIDED', manner: {}, stops: false },
-  { leg: 1, code: 'ECHECKSUM', manner: { compares: true }, stops: false },
+  { leg: 0, code: 'ECHECKSUM', manner: {}, stops: FAILS_SUMS },
+  { leg: 0, code: 'EUNDECIDED', manner: {}, stops: FAILS_SUMS },
+  { leg: 1, code: 'EUNDECIDED', manner: { compares: true }, stops: FAILS_SUMS },
+  { leg: 1, code: 'EUNDECIDED', manner: { spared: [legIndex(1)] }, stops: FAILS_SUMS },
+  { leg: 1, code: 'EUNDECIDED', manner: {}, stops: undefined },
+  { leg: 1, code: 'ECHECKSUM', manner: { compares: true }, stops: TARGET_FAILS_SUMS },
+  { leg: 1, code: 'ECHECKSUM', manner: { isUnflushed: true }, stops: TARGET_FAILS_SUMS },
+  { leg: 1, code: 'ECHECKSUM', manner: { isSaved: true }, stops: undefined },
 ])(
-  'a block that a server rejects stops a copy if it may win: %j',
+  'a block that a server rejects stops a copy if it may win or must be saved: %j',
   ({ leg, code, manner, stops }) => {
     const files = [image(4 * KIB, 1), image(4 * KIB, 2)];
     const access = new DescriptorAccess(legsOver(files), (_, call) => call());
@@ -497,7 +504,7 @@ test.each([
       { source: legIndex(0), targets: [legIndex(1)], ...range, ...manner },
       (outcome) => outcomes.push(outcome),
     );
-    expect(outcomes[0].readError?.code).toBe(stops ? FAILS_SUMS : undefined);
+    expect(outcomes[0].readError?.code).toBe(stops);
     expect(fs.readFileSync(files[1])[0]).toBe(stops ? 2 : 1);
   },
 );
