@@ -132,6 +132,10 @@ export function withoutNote(damage: LegDamage, list: Note, ranges?: ByteRanges):
   return { ...damage, [list]: after?.length ? coarser(after) : undefined };
 }
 
+/** The unverified bytes of which this leg may have the good version. */
+export const mayVerify = ({ unverified, unexplained }: LegDamage = NO_DAMAGE): ByteRanges =>
+  commonBytes(unverified ?? NO_BYTES, unexplained ?? NO_BYTES);
+
 /** The bytes of the mirror that have this grade. */
 export function gradedBytes(records: readonly (LegDamage | undefined)[], grade: Grade): ByteRanges {
   return joinRanges(records.flatMap((record) => record?.[grade] ?? NO_BYTES));
@@ -169,6 +173,20 @@ export const isHeldEverywhere = (damage: LegDamage | undefined, sizeBytes: numbe
 
 export const withoutHeld = (damage: LegDamage): LegDamage =>
   damage.disputed === undefined ? damage : { ...damage, disputed: undefined };
+
+/**
+ * The record of `leg` after the owner has let a resync overwrite the leg `released`. That accepts the mirror's
+ * data where the leg was held; otherwise the resync would hold it again.
+ */
+export function afterRelease(
+  records: readonly (LegDamage | undefined)[],
+  leg: number,
+  released: number,
+): LegDamage {
+  const accepted = records[released]?.disputed ?? NO_BYTES;
+  const record = withoutNote(records[leg] ?? NO_DAMAGE, 'unverified', accepted);
+  return leg === released ? withoutHeld(record) : record;
+}
 
 /** The record of a leg whose differences from the mirror are all saved before they are overwritten. */
 export const unexplainedEverywhere = (damage: LegDamage, sizeBytes: number): LegDamage =>

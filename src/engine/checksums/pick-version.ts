@@ -8,7 +8,8 @@
  *   any leg, even a stale one, matches the newest sum   that version
  *   the block has no checksum                           see `pickWithoutSum`
  *   no crash has left the block undecided               none, even if the legs agree
- *   two up-to-date legs agree                           theirs
+ *   two up-to-date legs agree                           theirs; graded `interrupted` if the journal is
+ *                                                       complete, and has no candidate for it
  *   an up-to-date leg matches an older candidate        the newest such version, graded `interrupted`
  *   several up-to-date legs differ                      the primary's, graded `interrupted`
  *   only one leg is up to date                          its version, graded `unverified`
@@ -98,9 +99,12 @@ function pickAfterCrash(possible: readonly Version[], block: BlockCase): Choice 
   );
   if (best === undefined) return null;
   const shared = possible.find(({ legs }) => hasSeveral(intersection(legs, sound)));
+  if (shared?.age === NO_CANDIDATE && !block.isIncomplete)
+    return { winner: shared, why: 'majority', grade: 'interrupted' };
   if (shared !== undefined) return { winner: shared, why: 'majority' };
   if (best.age !== NO_CANDIDATE) return { winner: best, why: 'checksum', grade: 'interrupted' };
-  if (possible.length > 1) return { winner: best, why: 'primary', grade: 'interrupted' };
+  if (hasSeveral(intersection(legsIn(block.versions), block.upToDate)))
+    return { winner: best, why: 'primary', grade: 'interrupted' };
   return { winner: best, why: 'primary', ...(!block.isOutdated && { grade: 'unverified' }) };
 }
 
@@ -112,8 +116,7 @@ function pickWithoutSum(possible: readonly Version[], block: BlockCase): Choice 
   const { versions, primary, voters } = block;
   if (among(versions, block.inSync).length > 1) return null;
   // A primary that could not be read may have other data, which clients would get later.
-  const read = versions.reduce((all, { legs }) => union(all, legs), NO_LEGS);
-  if (intersection(read, block.inSync) === NO_LEGS) return null;
+  if (intersection(legsIn(versions), block.inSync) === NO_LEGS) return null;
   const unsuspected = among(possible, without(block.upToDate, block.suspect));
   const best = unsuspected.length > 0 ? unsuspected : possible;
   const votesOf = (legs: LegMask): number => legsOf(intersection(legs, voters)).length;
@@ -123,6 +126,9 @@ function pickWithoutSum(possible: readonly Version[], block: BlockCase): Choice 
   const why = best.length < among(versions, block.upToDate).length ? 'record' : 'primary';
   return winner === undefined ? null : { winner, why };
 }
+
+const legsIn = (versions: readonly Version[]): LegMask =>
+  versions.reduce((all, { legs }) => union(all, legs), NO_LEGS);
 
 const among = (versions: readonly Version[], some: LegMask): Version[] =>
   versions.filter(({ legs }) => intersection(legs, some) !== NO_LEGS);

@@ -26,7 +26,7 @@ import {
   withoutBytes,
 } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
-import { IMPOSSIBLE_SUM, UNKNOWN_SUM } from '../../core/sums.ts';
+import { IMPOSSIBLE_SUM, marksDamage, UNKNOWN_SUM } from '../../core/sums.ts';
 import { byteCount, byteOffset, type LegIndex, type RegionIndex } from '../../core/units.ts';
 import type { BlockFinding } from '../checksums/judge-blocks.ts';
 import type { Input, SectorRead } from '../input.ts';
@@ -49,57 +49,11 @@ import { permitOverwrite, withoutTargets } from './overwrite-gate.ts';
 import { RejectedBlocks } from './rejected-blocks.ts';
 import type { Remainder, Transfer, Transfers } from './salvage.ts';
 import { PIECE_SECTORS, salvage } from './salvage.ts';
-import { isLastResort } from './stale-bytes.ts';
+import { type Job, recordTransfer, reportRejected, type SalvageRequest } from './salvage-job.ts';
+import { isLastResort, takeRewritten } from './stale-bytes.ts';
 
 /** A disk that fails every read must not displace other events, or fill the queue of the hooks. */
 const UNREADABLE_EVENTS_MAX = 32;
-
-export interface SalvageOutcome {
-  /** Each sector was read from some leg, or is lost. */
-  readonly isComplete: boolean;
-  /** The legs whose data was used. */
-  readonly suppliers: LegMask;
-  /** The legs on which a write has failed, including legs in sync whose bad sector was not rewritten. */
-  readonly failedTargets: LegMask;
-}
-
-interface SalvageRequest {
-  readonly region: RegionIndex;
-  /** The leg that has failed. It is read first, so all its bad sectors are rewritten. */
-  readonly suspect: LegIndex | null;
-  /** Legs that are out of sync, and get the whole region. */
-  readonly targets: LegMask;
-  /** The administrator has asked for a repair, so the suspect also gets what it has wrong. */
-  readonly repairs?: boolean;
-  /** The owner may want the blocks that the suspect rejects, so they are only recorded. */
-  readonly keepsRejected?: boolean;
-  readonly isOfCheck?: boolean;
-  readonly done: (outcome: SalvageOutcome) => void;
-}
-
-interface Job extends SalvageRequest {
-  /** Null: it is not of `mend`. */
-  mends: 'heal' | 'repair' | null;
-  /** The source is the winner of a verification. */
-  isJudged: boolean;
-  /** The targets that keep their version of the present finding, because it could not be saved. */
-  keptTargets: LegMask;
-  /** A client's read may wait for the job, so the job continues while recovery is paused. */
-  readonly isUrgent: boolean;
-  suppliers: LegMask;
-  failedTargets: LegMask;
-  /** Legs whose read error was counted. */
-  failedSources: LegMask;
-  /** Legs for which the event `repair` was emitted. */
-  announced: LegMask;
-  /** The leg that is being read although it is behind, because the administrator has chosen it. */
-  chosen: LegIndex | null;
-  /** The sectors that a stale leg could not supply either, for `BadBytes.ruleOut`. */
-  readonly ruledOut: (ByteRange & { readonly leg: LegIndex })[];
-  readonly rejected: RejectedBlocks;
-  /** Continues after the transfer in flight. */
-  resume: ((read: SectorRead, isUnsaved: boolean) => void) | null;
-}
 
 export class SalvagePath {
   /** While true, each salvage ends incomplete after its transfer in flight. */
@@ -295,6 +249,8 @@ export class SalvagePath {
   #sumsFor(job: Job, { source, ...range }: Transfer): Int32Array | null {
     if (source === null || !this.#isWhole(range)) return null;
     const sums = this.#state.expectedSums(range);
+    if (sums !== null && source === job.chosen)
+      return sums.map((sum) => (marksDamage(sum) ? UNKNOWN_SUM : sum));
     if (sums === null || !this.#needsProof(job, source)) return sums;
     return sums.map((sum) => (sum === UNKNOWN_SUM ? IMPOSSIBLE_SUM : sum));
   }
@@ -316,10 +272,19 @@ export class SalvagePath {
       done(next.value);
       return;
     }
-    const { region, mends } = job;
-    const transfer = this.#withoutKept(job, next.value);
-    const { source, offset, length } = transfer;
     const goOn = (result: SectorRead): void => this.#run(job, transfers, done, result);
+    this.#transfer(job, this.#withoutKept(job, next.value), goOn);
+  }
+
+  /** `isGraded`: its data counts as unverified, so the server of the source does not verify it. */
+  #transfer(
+    job: Job,
+    transfer: Transfer,
+    goOn: (read: SectorRead) => void,
+    isGraded = false,
+  ): void {
+    const { region, mends } = job;
+    const { source, offset, length } = transfer;
     const targets = without(transfer.targets, job.failedTargets);
     const request = {
       region,
@@ -332,17 +297,35 @@ export class SalvagePath {
       if (this.#needsProof(job, source) && !this.#isWhole(transfer)) return goOn('damaged');
       const expected = this.#sumsFor(job, transfer);
       this.#checkTransfer(job, transfer, expected);
-      job.resume = (result, isUnsaved) => {
+      job.resume = (answer, isUnsaved) => {
+        const result = this.#decide(job, transfer, answer);
+        if (result === 'undecided') return this.#takeUnverified(job, transfer, goOn);
         if (isUnsaved) job.keptTargets = union(job.keptTargets, targets);
         const carried = isUnsaved ? { ...transfer, targets: NO_LEGS } : transfer;
-        this.#ruleOut(job, carried, result, expected);
-        if (source !== null) this.#recordRead(job, source, result);
-        this.#recordRejection(job, carried, result);
-        this.#recordDamage(job, carried, result);
+        recordTransfer(this.#state, job, carried, result, expected);
         goOn(result);
       };
-      this.#emit(job, transfer, expected, permit);
+      this.#emit(job, transfer, expected, permit, isGraded);
     });
+  }
+
+  /** The chosen leg has crashed, and its block is either the last write before that or corrupt. */
+  #takeUnverified(job: Job, transfer: Transfer, goOn: (read: SectorRead) => void): void {
+    if (isInOneUnit(transfer, this.#state.sectorBytes)) {
+      this.#state.grade('unverified', this.#state.blocksOf([transfer]));
+      this.#stateWriter.whenDamageWritten((isDurable) =>
+        isDurable ? this.#transfer(job, transfer, goOn, true) : goOn('failed'),
+      );
+    } else {
+      goOn('damaged');
+    }
+  }
+
+  /** A crash does not clear a block that was known to be corrupt. Any other block needs a verification first. */
+  #decide(job: Job, { source, ...range }: Transfer, answer: SectorRead): SectorRead {
+    if (answer !== 'undecided' || source === job.chosen) return answer;
+    if (this.#needsProof(job, source)) return 'damaged';
+    return has(this.#state.damage.wrongIn(range), source as LegIndex) ? 'rejected' : 'failed';
   }
 
   /** A salvage overwrites legs that are in sync without a mark in the log, so its data must be current. */
@@ -377,13 +360,20 @@ export class SalvagePath {
     return source === null || (mayRun && this.#sourcesOf(region).includes(source));
   }
 
-  #emit(job: Job, transfer: Transfer, sums: Int32Array | null, permit: Overwrite): void {
+  #emit(
+    job: Job,
+    transfer: Transfer,
+    sums: Int32Array | null,
+    permit: Overwrite,
+    isGraded: boolean,
+  ): void {
     const { source, offset, length } = transfer;
     const { region } = job;
     const { syncMap, damage } = this.#state;
     job.failedTargets = union(job.failedTargets, without(transfer.targets, syncMap.onlineLegs));
     const targets = without(maskOfLegs(permit.targets), job.failedTargets);
     const rewritten = intersection(targets, syncMap.inSyncLegs(region));
+    const isProved = this.#needsProof(job, source) && sums?.some(marksDamage) === false;
     // A block that has failed its checksum is reported by its verification.
     if (source !== null) this.#announce(job, intersection(rewritten, job.failedSources));
     this.#state.emit({
@@ -396,7 +386,7 @@ export class SalvagePath {
       // The transfer removes these bytes from the target's record of damage, so they must be durable.
       fua: union(rewritten, intersection(targets, damage.doubtedIn(transfer))) !== NO_LEGS,
       sums,
-      ...((job.isJudged || this.#isSoundPart(transfer)) && { isRaw: true }),
+      ...((isGraded || isProved || job.isJudged || this.#isSoundPart(transfer)) && { isRaw: true }),
     });
   }
 
@@ -404,7 +394,8 @@ export class SalvagePath {
   #isSoundPart({ source, ...range }: Transfer): boolean {
     const [block] = this.#state.blocksOf([range]);
     if (source === null || block === undefined || this.#isWhole(range)) return false;
-    return this.#state.sums !== null && has(this.#state.damage.wrongIn(block), source);
+    const { sums, damage } = this.#state;
+    return sums !== null && has(without(damage.wrongIn(block), damage.wrongIn(range)), source);
   }
 
   #announce(job: Job, legs: LegMask): void {
@@ -413,69 +404,6 @@ export class SalvagePath {
       this.#state.emit({ kind: 'event', event: { event: 'repair', leg, region: job.region } });
     }
     job.announced = union(job.announced, legs);
-  }
-
-  #recordRead(job: Job, source: LegIndex, read: SectorRead): void {
-    if (read === 'ok') {
-      job.suppliers = union(job.suppliers, maskOf(source));
-    } else if (read !== 'damaged' && !has(job.failedSources, source)) {
-      job.failedSources = union(job.failedSources, maskOf(source));
-      this.#state.members.recordError(source, 'read');
-    }
-  }
-
-  #recordRejection(job: Job, { source, targets, ...range }: Transfer, read: SectorRead): void {
-    const { damage, syncMap, sectorBytes, sums } = this.#state;
-    if (source === null) return;
-    if (read === 'ok') job.rejected.noteSupply(range, source, without(targets, job.failedTargets));
-    if (read !== 'rejected' || !isInOneUnit(range, sectorBytes)) return;
-    const current = intersection(maskOf(source), syncMap.currentLegs(job.region));
-    if (current === NO_LEGS) return;
-    job.rejected.add(range, source);
-    // Without sums of the mirror, no `check --repair` could heal what is left after a stop.
-    if (sums === null) damage.countRejected(range, source);
-    else damage.countErrors(range, current);
-    damage.removeUnreadable(range, current);
-    damage.addWrong([range], current);
-  }
-
-  #reportRejected({ region, rejected, isOfCheck = false }: Job): void {
-    const damage = rejected.describe();
-    if (damage.length === 0) return;
-    for (const block of damage.filter(({ repaired }) => repaired)) {
-      this.#state.damage.recordHealed(region, block, block.legs);
-    }
-    this.#state.emit({ kind: 'event', event: { event: 'damage', region, damage, isOfCheck } });
-  }
-
-  #recordDamage({ region, failedTargets }: Job, transfer: Transfer, read: SectorRead): void {
-    const { damage, syncMap, sectorBytes } = this.#state;
-    const { source, targets, ...range } = transfer;
-    const from = source === null ? NO_LEGS : maskOf(source);
-    if (read === 'ok') {
-      const isRepair = intersection(targets, syncMap.inSyncLegs(region)) !== NO_LEGS;
-      if (isRepair) this.#state.eras?.noteRepair(range);
-      if (isRepair) this.#state.trust.rewritten.noteWrite(region, range);
-      damage.removeUnreadable(range, from);
-      damage.remove(range, without(targets, failedTargets));
-    } else if (isInOneUnit(range, sectorBytes)) {
-      const inSync = intersection(from, syncMap.inSyncLegs(region));
-      // An unconfirmed leg also counts as a copy of the data, so its bad sectors must be recorded, too.
-      const current = intersection(from, syncMap.currentLegs(region));
-      if (read === 'unreadable') damage.addUnreadable(range, current);
-      if (read === 'damaged' && !overlaps(this.#state.trust.unsettled.undecidedIn(region), range))
-        damage.addWrong([range], inSync);
-    }
-  }
-
-  /** Notes a sector that a stale leg cannot supply. One that only lacks a checksum may still be right. */
-  #ruleOut(job: Job, transfer: Transfer, read: SectorRead, sums: Int32Array | null): void {
-    const { source: leg, offset, length } = transfer;
-    const { syncMap, sectorBytes } = this.#state;
-    if (leg === null || !has(syncMap.behindLegs(job.region), leg)) return;
-    const failsSum = read === 'rejected' || (read === 'damaged' && !sums?.includes(IMPOSSIBLE_SUM));
-    const isBad = read === 'unreadable' || failsSum;
-    if (isBad && isInOneUnit(transfer, sectorBytes)) job.ruledOut.push({ leg, offset, length });
   }
 
   /** Reads missing bytes from the stale leg that the administrator has chosen, and records the rest. */
@@ -497,15 +425,23 @@ export class SalvagePath {
     });
   }
 
-  *#takeChosen(job: Job, missing: ByteRanges): Transfers<Remainder> {
-    const { badBytes, syncMap } = this.#state;
+  *#takeChosen(job: Job, unread: ByteRanges): Transfers<Remainder> {
+    const { badBytes, damage, syncMap } = this.#state;
     const { choice } = badBytes;
-    let remainder: Remainder = { missing, isCertain: true };
-    if (choice === null || !isLastResort(syncMap, job.region, choice.leg)) return remainder;
+    if (choice === null || !isLastResort(syncMap, job.region, choice.leg))
+      return { missing: unread, isCertain: true };
     const current = syncMap.currentLegs(job.region);
+    const targets = union(job.targets, current);
+    const chosen = commonBytes(choice.ranges, unread);
+    const blocks = this.#state.blocksOf(chosen);
+    const sources = intersection(current, maskOfLegs(this.#sourcesOf(job.region)));
+    const rewritten = yield* takeRewritten(blocks, sources, targets, this.#state.sectorBytes);
+    if (rewritten === null) return { missing: unread, isCertain: false };
+    for (const part of rewritten) damage.remove(part, without(current, job.failedTargets));
+    let remainder: Remainder = { missing: withoutBytes(unread, rewritten), isCertain: true };
     job.chosen = choice.leg;
-    for (const part of commonBytes(choice.ranges, missing)) {
-      const rest = yield* this.#plan(part, [choice.leg], union(job.targets, current), NO_BYTES);
+    for (const part of withoutBytes(chosen, rewritten)) {
+      const rest = yield* this.#plan(part, [choice.leg], targets, NO_BYTES);
       // Clients read these legs, so the bytes stay unreadable unless they are rewritten there.
       if (intersection(job.failedTargets, current) !== NO_LEGS) break;
       remainder = {
@@ -514,7 +450,19 @@ export class SalvagePath {
       };
     }
     job.chosen = null;
+    this.#forgetDamageMarks(blocks, remainder.missing);
     return remainder;
+  }
+
+  /** A sum that only marks a block as corrupt would fail the data that was just taken for it. */
+  #forgetDamageMarks(blocks: ByteRanges, missing: ByteRanges): void {
+    const { sums, sectorBytes } = this.#state;
+    for (const block of blocks.flatMap((range) => [...unitsOf(range, sectorBytes)])) {
+      if (overlaps(missing, block)) continue;
+      sums?.load(block, () => {
+        if (sums.get(block).some(marksDamage)) sums.forget(block);
+      });
+    }
   }
 
   /** Records what is missing of `range`. `done` gets true if that is nothing, or only lost bytes. */
@@ -557,7 +505,7 @@ export class SalvagePath {
   #end(job: Job, isComplete: boolean): void {
     const { region, suppliers, failedTargets, done } = job;
     invariant(job.resume === null, 'a salvage ends after its last transfer');
-    this.#reportRejected(job);
+    reportRejected(this.#state, job);
     this.#jobs.delete(region);
     const { syncMap, log, legs } = this.#state;
     const inSync = syncMap.inSyncLegs(region);
