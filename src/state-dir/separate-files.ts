@@ -24,6 +24,7 @@ import { readJsonFile } from './json-file.ts';
 import { withLegs } from './mirror-record.ts';
 import { filePath, type StatePaths } from './paths.ts';
 import { stateFileReader } from './state-reader.ts';
+import { sumsPath } from './sums-place.ts';
 
 /** Null if there is none of this mirror. Throws a `FileError`. */
 export function readSeparateState(
@@ -72,7 +73,7 @@ export function surroundingsOf(paths: StatePaths, definition: MirrorDefinition):
     readCheckReport: (upgrade) => tryOrNull(() => readSeparateCheck(paths, definition, upgrade)),
     readSumsHeader() {
       const header = Buffer.alloc(SECTOR_BYTES);
-      const file = filePath(paths, definition.name, 'sums');
+      const file = sumsPath(paths, definition.name);
       const access = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
       const length = tryOrNull(() => withOpenFile(file, access, (fd) => readSync(fd, header)));
       return header.toString('utf8', 0, length ?? 0);

@@ -15,7 +15,7 @@ import { constants, fstatSync, fsyncSync, futimesSync, readSync } from 'node:fs'
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { attempt, tryOrNull } from '../core/errors.ts';
-import { hasRoom } from '../io/files/spare-room.ts';
+import { findRoom } from '../io/files/spare-room.ts';
 import { statOf } from '../io/identity/device-identity.ts';
 import { withOpenFile, writeAt } from '../io/syscalls/file-calls.ts';
 import { isOfFullDisk, writing } from './file-errors.ts';
@@ -139,7 +139,7 @@ function storeSlots(write: SlotWrite, before: Slots | null, reservedBytes: numbe
   const roomy = wholePages(Math.max(reservedBytes, 4 * needed));
   if (before !== null && needed <= before.slotBytes) {
     const isTight = before.slotBytes < Math.max(reservedBytes, 2 * needed);
-    const grows = isTight && hasRoom(path.dirname(write.file), 2 * roomy);
+    const grows = isTight && findRoom(path.dirname(write.file)) >= 2 * roomy;
     if (grows && attempt(() => replaceSlots(write, roomy)).ok) return;
     if (attempt(() => overwriteSlots(write, before)).ok) return;
   }

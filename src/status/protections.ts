@@ -47,13 +47,16 @@ function checksumsOf(status: MirrorStatus): Protection {
     const isKnown = !isUnknown(status, name) && (status.log.type !== 'etcd' || hasAnswered(status));
     return { name, state: isKnown ? 'off' : 'unknown', flaw: null };
   }
-  const { problem, healingStopped, coveredBytes, hintedBytes } = status.checksums;
+  const { problem, healingStopped, coveredBytes } = status.checksums;
   if (problem !== null) return { name, state: 'on', flaw: 'unusable' };
   if (healingStopped) return { name, state: 'on', flaw: 'healing has stopped' };
-  const isEmpty =
-    coveredBytes === 0 && !hintedBytes && !isUnknown(status, 'checksums.coveredBytes');
-  return { name, state: 'on', flaw: isEmpty ? 'cover nothing yet' : ofLegs };
+  const isEmpty = coveredBytes === 0 && !isUnknown(status, 'checksums.coveredBytes');
+  const flaws = [obstacleTo(name, status), isEmpty && 'cover nothing yet', ofLegs];
+  return { name, state: 'on', flaw: firstOf(flaws) };
 }
+
+const firstOf = (flaws: readonly (string | false | null)[]): string | null =>
+  flaws.find((flaw) => typeof flaw === 'string') ?? null;
 
 const hasAnswered = ({ legs }: MirrorStatus): boolean => legs.some(({ works }) => works);
 
@@ -100,7 +103,7 @@ function backupsOf(status: MirrorStatus): Protection {
     backup.lastSuccess === null && !isLastUnknown && 'none is made yet',
     backup.everySeconds === null && 'not scheduled',
   ];
-  return { name, state: 'on', flaw: flaws.find((flaw) => typeof flaw === 'string') ?? null };
+  return { name, state: 'on', flaw: firstOf(flaws) };
 }
 
 /** For a mirror that has no checksums, but could have them; otherwise null. */

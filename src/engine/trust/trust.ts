@@ -24,6 +24,7 @@ import type { RegionGeometry, RegionRange } from '../../core/region-geometry.ts'
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import type { LegDamage } from '../../schema/damage-record.ts';
 import {
+  afterRelease,
   coarser,
   GRADES,
   isDecided,
@@ -81,6 +82,7 @@ export interface TrustStart {
   readonly foreignBytes?: ForeignBytes | undefined;
   /** See `Trust.isIncomplete`. */
   readonly isIncomplete: boolean;
+  readonly isOutdated?: boolean | undefined;
   /** A resize has added the bytes from here on, and no crash has followed. What legs have there is no version. */
   readonly addedFrom: number;
 }
@@ -124,6 +126,7 @@ export class Trust {
   #votesBelow: number;
   #differsInFreeSpace: boolean;
   #isIncomplete: boolean;
+  readonly #wasOutdated: boolean;
   /** See `listUndecided`. */
   #listed: ByteRanges;
   #doubts = 0;
@@ -138,6 +141,7 @@ export class Trust {
     this.#map = syncMap;
     this.#damage = new KnownDamage(syncMap.allLegs, start.damage, conditions.blockBytes);
     this.#isIncomplete = start.isIncomplete && !start.unsettled.isEmpty;
+    this.#wasOutdated = start.isOutdated === true;
     this.#listed = start.unsettled.ranges;
     this.#mismatches = new Mismatches(start.differing, syncMap);
     this.#unsettled = start.unsettled;
@@ -204,6 +208,11 @@ export class Trust {
     return this.#isIncomplete;
   }
 
+  /** See `Doubt.isOutdated`. */
+  get isOutdated(): boolean {
+    return this.#isIncomplete && this.#wasOutdated;
+  }
+
   /** The undecided bytes for the state file. They include those whose decision is not flushed yet. */
   get listed(): ByteRanges {
     return this.#listed;
@@ -248,9 +257,12 @@ export class Trust {
     const hints = canVote || this.#conditions.hasSums ? this.#listed : NO_BYTES;
     const differsInFreeSpace = this.#differsInFreeSpace || undefined;
     const damage = this.#damage.records;
-    const isIncomplete = this.#isIncomplete || undefined;
+    const journal = {
+      isIncomplete: this.#isIncomplete || undefined,
+      isOutdated: this.isOutdated || undefined,
+    };
     const [missing, foreign] = [this.staleLegs, this.foreignBytes.list.stored];
-    return { missing, damage, intact, hints, differsInFreeSpace, foreign, isIncomplete };
+    return { missing, damage, intact, hints, differsInFreeSpace, foreign, ...journal };
   }
 
   /**
@@ -457,10 +469,10 @@ export class Trust {
     this.#map.setHeld(this.#wholeHolds());
   }
 
-  /** The administrator allows recovery to overwrite `leg`, and so keeps the mirror's data where it was held. */
+  /** The administrator allows recovery to overwrite `leg`. */
   release(leg: LegIndex): void {
-    this.#damage.endGrade('unverified', this.#damage.of(leg).disputed ?? NO_BYTES);
-    this.#damage.change(maskOf(leg), withoutHeld);
+    const { records } = this.#damage;
+    this.#damage.change(this.#map.allLegs, (_, one) => afterRelease(records, one, leg));
     this.#map.setHeld(this.#wholeHolds());
     invariant(!has(this.#map.heldLegs, leg), 'a released leg is a target of recovery');
   }

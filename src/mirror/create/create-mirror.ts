@@ -39,6 +39,7 @@ import { removeQuietly } from '../../state-dir/write-file.ts';
 import { formatLastCopies } from '../../status/damage-advice.ts';
 import { findUnprovedLeg, plainFlagFor } from '../../store/etcd-trust.ts';
 import { fetchDefinition, openStore } from '../../store/open-store.ts';
+import { planNewSums } from '../changes/room-for-sums.ts';
 import { describeChecksums } from './describe-checksums.ts';
 import { compareWithLastPrimary } from './last-primary.ts';
 import { type CreateOptions, type NewMirror, planMirror } from './plan-mirror.ts';
@@ -53,6 +54,8 @@ export interface PlannedCreation extends NewMirror {
   readonly locked: readonly MirrorError[];
   /** What cannot be detected for the legs; sentences without full stop. */
   readonly missingProtection: readonly string[];
+  /** Those of them that say that the checksums may not fit. */
+  readonly sumsWarnings: readonly string[];
   /** What else the administrator must know; sentences without full stop. */
   readonly notes: readonly string[];
   /**
@@ -74,12 +77,14 @@ export async function prepareCreation(
   await refuseUnfitServers(options.legs, options.readOnly);
   const { makes, input, losses, firstActivation } = mirror;
   const definition = agreeToLose(mirror.definition, losses);
+  const room = planNewSums(paths, definition, settings, options.isTable);
   const { shared } = await openStore(paths, definition);
   // A table may describe legs within the disks of others.
   const signatures = options.isTable
     ? []
     : findForeignSignatures(paths, definition, definition.legs, findKeptLegs(mirror, options));
   const incidents = findIncidents(paths, mirror, options);
+  const trouble = { ...NO_TROUBLE, uuid: definition.uuid, incidents };
   const apply = async (writeRecords?: () => void): Promise<void> => {
     // First, so that no other machine creates it, too.
     await shared?.create(definition, firstActivation.copyRegions === 0);
@@ -88,15 +93,11 @@ export async function prepareCreation(
       if (makes.some((file) => file.path === log)) rmSync(log, { force: true });
       createFiles(makes, () => {
         writeNewLog(definition, makes);
-        if (incidents.length > 0)
-          TROUBLE.write(paths, definition.name, {
-            ...NO_TROUBLE,
-            uuid: definition.uuid,
-            incidents,
-          });
+        if (incidents.length > 0) TROUBLE.write(paths, definition.name, trouble);
         if (signatures.length > 0) writeSignatures(paths, definition, signatures);
         writeNewMirror(paths, definition, settings, input.stateFile, writeRecords);
       });
+      room.reserve();
     }).catch((error: unknown) => {
       throw afterStore(expected(error), definition);
     });
@@ -108,6 +109,7 @@ export async function prepareCreation(
   const missingProtection = await findMissingProtection(withoutSignature, definition.sizeBytes);
   if (mirror.roomAdvice !== null && signatures.length === 0)
     missingProtection.push(mirror.roomAdvice);
+  missingProtection.push(...room.warnings);
   const notes = [
     ...describeForeignSignatures(definition, signatures, 'at the first activation that writes'),
     describeChecksums(paths, definition, settings),
@@ -118,7 +120,8 @@ export async function prepareCreation(
   const unequal = findUnequal(mirror) ?? (await findOtherContent(mirror, options));
   // Not earlier: the store refuses the legs of a mirror that it still has.
   const doubted = await withDoubtsOfSource(mirror, options);
-  return { ...doubted, forgotten, unequal, warnings, locked, missingProtection, notes, apply };
+  const texts = { warnings, notes, missingProtection, sumsWarnings: room.warnings };
+  return { ...doubted, ...texts, forgotten, unequal, locked, apply };
 }
 
 /** Adds what a former mirror of the source says against it. */

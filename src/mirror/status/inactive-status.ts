@@ -183,6 +183,7 @@ function readChecksums(paths: StatePaths, facts: MirrorFacts): MirrorStatus['che
   });
   return {
     ...(read.ok ? read.value : { coveredBytes: 0, hintedBytes: 0 }),
+    lostPages: undefined,
     healedBlocks: null,
     outdatedBlocks: null,
     healingStopped: facts.plan.ok && facts.plan.value.damage.some(stopsHealing),
@@ -205,6 +206,7 @@ export function damagedMirrorIn(
     ...definition,
     primary: primary ?? definition.source,
     hasSums: checksums !== null,
+    hasServedSums: definition.log.type === 'etcd',
     isHealingStopped: checksums?.healingStopped === true,
     isRescued: checksums?.awaitsCheck === true,
     beforeRepair: needsDaemon ? activate : null,

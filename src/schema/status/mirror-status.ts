@@ -231,7 +231,7 @@ export const NO_RECOVERY = {
 const checksumStatus = object({
   /** The bytes of the mirror that have a checksum. */
   coveredBytes: count,
-  /** Further bytes with a checksum, which a crash has left undecided; null while the mirror is active. */
+  /** Kept for scripts: 0, or null while the mirror is active. `coveredBytes` includes the undecided blocks. */
   hintedBytes: maybeCount,
   healedBlocks: maybeCount,
   /** Kept for scripts. Only a daemon up to 0.9.0 counts any. */
@@ -239,6 +239,8 @@ const checksumStatus = object({
   healingStopped: flag,
   /** Present while a leg has `LegDamage.isRescued`. Blocks are then healed only on request. Scripts know this name. */
   awaitsCheck: optional(flag),
+  /** Present if checksums were lost in this activation: in how many pages of their file. */
+  lostPages: optional(count),
   /** Why the checksums cannot be used or stored; null: they can. */
   problem: nullable(text),
 });
@@ -411,7 +413,7 @@ export type MirrorStatus = ValueOf<typeof mirrorStatus> & {
 
 /** Why a protection that is switched on would not help. */
 export interface Obstacle {
-  readonly protection: 'alerts' | 'backups';
+  readonly protection: 'checksums' | 'alerts' | 'backups';
   /** `sendmail is missing`, `on the disk of a leg` */
   readonly text: string;
   readonly remedy: string;

@@ -269,7 +269,7 @@ export class StateAndLabels {
   /** Stores both or neither. `definition`: null if it stays. The caller updates `table`. */
   commit(definition: MirrorDefinition | null, stateFile: StateFile): void {
     const logTrusted = stateFile.logTrusted && this.isLogWritten;
-    const hasSums = (this.sums.isInUse && !this.sums.isGivenUp) || undefined;
+    const hasSums = this.sums.isInUse || undefined;
     const stored = { ...stateFile, logTrusted, hasSums };
     const present = this.table.definition;
     const check = this.#check;

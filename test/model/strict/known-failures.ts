@@ -11,12 +11,6 @@ interface KnownFailure {
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
-    kind: 'advice: no end of bytes-unreadable (failover, remote)',
-    fault: 'After a failback, status keeps advising a recovery skip --from that takes nothing.',
-    seed: 1669,
-    history: 'remote; corrupt b 25088+512; commit 25k+2k; stop; failover; mend',
-  },
-  {
     kind: 'good copy: overwritten by corruption (lost system disk)',
     fault:
       'Once the checksums are lost with the system disk, corruption overwrites a good block, which is not saved.',
@@ -38,12 +32,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'After an import, a block that is good on the local leg is called lost, and the advice zeroes it.',
     seed: 31,
     history: 'remote; corrupt b 5k+512; write 4608+8704; lose-system-disk; mend',
-  },
-  {
-    kind: 'read: corruption (live system)',
-    fault: 'Once a start from a live system has cost the checksums, corrupt data is served.',
-    seed: 913,
-    history: 'local; corrupt a 2k+512; live-system; advice; boot; read 0+48k',
   },
   {
     kind: 'read: corruption (lost system disk)',
@@ -72,19 +60,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     history: 'etcd; lose-system-disk; corrupt all 33280+512; audit',
   },
   {
-    kind: 'refused: check --repair --from --regions exits with 75 for leg-damaged (etcd)',
-    fault: 'Status advises a repair from the good leg, which is refused because that leg is stale.',
-    seed: 2819,
-    history: 'etcd; fua 4k+4k; corrupt b 3584+512; power-cut host1; boot; stop; advice',
-  },
-  {
-    kind: 'service: doubtful backup (live system)',
-    fault:
-      'Once a start from a live system has cost the checksums, a backup calls a block doubtful although an up-to-date leg has it.',
-    seed: 140,
-    history: 'local3; corrupt c 38400+512; live-system; advice; boot; backup',
-  },
-  {
     kind: 'service: doubtful backup (lost system disk)',
     fault:
       'Once the checksums are lost with the system disk, a backup calls a block doubtful although an up-to-date leg has it.',
@@ -105,33 +80,5 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'Once the checksums are lost with the system disk, corruption is copied to another leg and called safe.',
     seed: 3125,
     history: 'etcd; commit 28k+4k; lose-system-disk; boot; corrupt a 17k+512; stop',
-  },
-  {
-    kind: 'read: lost write (crash and missing leg)',
-    fault:
-      'The only leg loses a write that was flushed just before a power cut. It is listed only as interrupted.',
-    history:
-      'local; commit 16k+4k; lose-write a 16k+4k; power-cut all state:all; unplug b; boot; read 0+48k',
-  },
-  {
-    kind: 'status: safe with stale data (partial write and missing leg, etcd)',
-    fault:
-      'The advised recovery skip --from undoes a small write into a block that its server rejects.',
-    history: 'etcd; corrupt b 28k+512; unplug a; commit 29k+512; wait; commit 30208+512; advice',
-  },
-  {
-    kind: 'status: safe with stale data (crash and missing leg, etcd)',
-    fault:
-      'The advised recovery skip --from undoes a small write into a block that its server rejects.',
-    history:
-      'etcd; unplug b; corrupt a 46k+512; commit 41k+512; advice; commit 46592+512; kill-daemon; boot; wait; power-cut all; boot; advice',
-  },
-  {
-    kind: 'status: needless grade (failover, remote)',
-    fault:
-      'A mirror that stops right after a resync does not tell a crashed server to close its zones.',
-    seed: 640,
-    history:
-      'remote; commit 31232+8k; power-cut host2; boot; mend; corrupt b 21k+512; stop; failover',
   },
 ];
