@@ -13,6 +13,7 @@ export const FORMATS = {
   definition: { schema: 'mirrorctl.mirror/1' },
   /** In the place of the definition. */
   conversion: { schema: 'mirrorctl.conversion/1' },
+  /** The record, and the state in it. */
   stateFile: { schema: 'mirrorctl.sidecar/14' },
   settings: { schema: 'mirrorctl.settings/1' },
   checkReport: { schema: 'mirrorctl.check/2' },

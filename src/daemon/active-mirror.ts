@@ -249,6 +249,7 @@ export class ActiveMirror {
         this.#reload.check.awaitComparison(isInDoubt, this.#activeStore.isReadOnly),
       refuseExposed: (leg) => this.legWatch.refuseExposed(leg),
       reattachLog: () => this.#reattachLog(),
+      findMismatches: () => this.#reload.check.reportWithMismatches,
       drain: () => this.#reload.drain(),
       reload: (load, loaded) => this.#reload.load(load, loaded),
       closeWhenUnused: (device, unused) => this.#reload.closeWhenUnused(device, unused),
@@ -291,8 +292,7 @@ export class ActiveMirror {
       case 'failed':
         throw new MirrorError(message.code, message.message, {}, message.hint);
       case 'writeState': {
-        const findCheck = () => this.#reload.check.reportWithMismatches;
-        const ok = await this.#activeStore.writeState(message.state, findCheck);
+        const ok = await this.#activeStore.writeState(message.state);
         return this.#worker.post({ kind: 'stateWritten', ok });
       }
       case 'saveVersion':

@@ -77,11 +77,8 @@ export interface ActiveStore {
   start(host: StoreHost): EngineStart['shared'];
   /** The log agrees with the engine. Clients are served when this has resolved. */
   begin(state: PersistentState): Promise<void>;
-  /**
-   * False if the state could not be written; then the engine must not acknowledge the write. A store
-   * that has the mismatches in the same record commits the result of `findCheck` with the state.
-   */
-  writeState(state: PersistentState, findCheck?: () => CheckReport | null): Promise<boolean>;
+  /** False if the state could not be written; then the engine must not acknowledge the write. */
+  writeState(state: PersistentState): Promise<boolean>;
   /** Writes the state file again as it was last written, if the store has one. */
   rewriteState?(): void;
   /** Marks those of `legs` that have missed writes, unless their servers do that (schema/partial-leg.ts). */
@@ -159,6 +156,8 @@ export interface StoreHost {
   distrustServer(fd: number): Promise<unknown>;
   /** Durable when it resolves. The next table begins the comparison. */
   awaitComparison(isInDoubt: (region: number) => boolean): Promise<void>;
+  /** See `ActiveCheck.reportWithMismatches`. */
+  findMismatches(): CheckReport | null;
   /** Looks at the legs now. Throws LEG_LOCKED if a loop device can write to this one. */
   refuseExposed(leg: LegIndex): Promise<void>;
   /** Writes the log again on its current device. False if that fails. */

@@ -48,11 +48,8 @@ interface RecordOptions<Value> {
 export interface JsonRecord<Value> {
   /** Where the file is now. */
   path(paths: StatePaths, name: string): string;
-  /**
-   * Null if the file does not exist. `readDocument` replaces the reader and the upgrade, if they
-   * depend on the mirror. Throws a `FileError`.
-   */
-  read(paths: StatePaths, name: string, readDocument?: Reader<Value | null>): Value | null;
+  /** Null if the file does not exist. Throws a `FileError`. */
+  read(paths: StatePaths, name: string): Value | null;
   /** Adds the key `schema`. Durable when it returns. Throws STATE_WRITE_FAILED. */
   write(paths: StatePaths, name: string, document: object): void;
   /** Like `write`, for a document that depends on the stored one; see `changeFile`. */
@@ -95,8 +92,7 @@ export function record<Value>(options: RecordOptions<Value>): JsonRecord<Value> 
   };
   return {
     path: pathOf,
-    read: (paths, name, reader = anyVersion) =>
-      readJsonFile(pathOf(paths, name), reader, hasCommands),
+    read: (paths, name) => readJsonFile(pathOf(paths, name), anyVersion, hasCommands),
     write: (paths, name, document) => change(paths, name, () => document),
     change,
     remove(paths, name) {

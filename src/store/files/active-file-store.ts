@@ -24,7 +24,6 @@ import { closeDevices } from '../../io/open/open-device.ts';
 import { every, sleep } from '../../io/timers.ts';
 import type { LegFacts } from '../../legs/leg.ts';
 import type { SumsStart } from '../../legs/sums-io.ts';
-import type { CheckReport } from '../../schema/check-report.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
@@ -103,6 +102,7 @@ export class ActiveFileStore implements ActiveStore {
 
   start(host: StoreHost): null {
     this.#host = host;
+    this.#files.findMismatches = host.findMismatches;
     this.#changes = new ActiveChanges(this.#files, host);
     const findLabelled = (): string => {
       const hasRemoteLeg = this.table.definition.legs.some(({ path }) => isNbdUri(path));
@@ -175,9 +175,9 @@ export class ActiveFileStore implements ActiveStore {
     return this.#files.begin(state);
   }
 
-  async writeState(state: PersistentState, findCheck?: () => CheckReport | null): Promise<boolean> {
+  async writeState(state: PersistentState): Promise<boolean> {
     if (this.isReadOnly) this.#recordDamage(state);
-    const isWritten = await this.#files.writeState(state, findCheck);
+    const isWritten = await this.#files.writeState(state);
     this.#reportWriteError();
     return isWritten;
   }

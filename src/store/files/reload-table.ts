@@ -220,7 +220,7 @@ export class TableReloader {
     files.isLogWritten ||= isLogWritten;
     const logIdentity = identifyLog(files.paths, table.devices[table.definition.legs.length]);
     const ofLog = isLogWritten ? { sizeBytes, regionSizeBytes, regionCount, logIdentity } : {};
-    await files.carryOut(() => {
+    await files.carryOutForEngine(() => {
       const legs = files.stateFile.legs.map((leg, index) => ({
         ...leg,
         missesSince: leg.missesSince || null,

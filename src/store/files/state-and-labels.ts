@@ -65,6 +65,7 @@ export class StateAndLabels {
   /** For the labels. */
   findProtections: () => readonly string[] = () => [];
   findCarried: () => LegLabel['settings'] = () => undefined;
+  findMismatches: () => CheckReport | null = () => null;
   #hasVoidLabels = false;
   /** For the next commit, which follows at once. */
   #check: CheckReport | null = null;
@@ -102,7 +103,7 @@ export class StateAndLabels {
     const missing = [...this.table.missing.keys()].map(legIndex);
     const { definition, devices } = this.table;
     const logIdentity = identifyLog(this.paths, devices[definition.legs.length]);
-    await this.carryOut(() =>
+    await this.carryOutForEngine(() =>
       beginSession(definition, { ...this.stateFile, logIdentity }, state, missing),
     );
     await this.markPartial([...definition.legs.keys()]);
@@ -141,18 +142,17 @@ export class StateAndLabels {
   }
 
   /** False if the state could not be written; then the engine must not acknowledge the write. */
-  async writeState(state: PersistentState, findCheck?: () => CheckReport | null): Promise<boolean> {
+  async writeState(state: PersistentState): Promise<boolean> {
     if (this.isReadOnly) return true;
     const { definition } = this.table;
     const isHeld = (leg: number): boolean =>
       isHeldEverywhere(this.stateFile.legs[leg]?.damage, definition.sizeBytes);
     const held = [...this.stateFile.legs.keys()].filter(isHeld);
     const save = () => {
-      this.#check = findCheck?.() ?? null;
       const next = applyState(this.stateFile, state);
       return saveStateFile(definition, withDepartures(this.stateFile, next, this.table.missing));
     };
-    this.writeError = await this.carryOut(save).then(() => null, expected);
+    this.writeError = await this.carryOutForEngine(save).then(() => null, expected);
     if (this.writeError !== null && state.isJournalVoid) await this.#labelVoidJournal();
     if (this.writeError === null) this.#hasVoidLabels = false;
     // A leg whose hold has ended begins to catch up. No write waits for its mark.
@@ -285,6 +285,14 @@ export class StateAndLabels {
   /** Waits for the writes of earlier calls, then calls `create`. */
   carryOut(create: () => RecordWrites, online?: readonly number[]): Promise<void> {
     return this.inTurn(() => this.#carryOut(create(), online));
+  }
+
+  /** For a state of the engine, with which mismatches may have begun or ended. They are in the same commit. */
+  carryOutForEngine(create: () => RecordWrites): Promise<void> {
+    return this.carryOut(() => {
+      this.#check = this.findMismatches();
+      return create();
+    });
   }
 
   /** Calls `write` after the writes of earlier calls. Those of later calls wait for it. */

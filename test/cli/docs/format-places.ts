@@ -7,7 +7,7 @@ const PLACES: readonly (readonly [format: string, place: string])[] = [
   ['mirrorctl.mirror', '`NAME.json`'],
   ['mirrorctl.sidecar', '`NAME.state.json`'],
   ['mirrorctl.settings', '`NAME.settings`'],
-  ['mirrorctl.check', '`NAME.check`'],
+  ['mirrorctl.check', '`NAME.check`, until `NAME.state.json` takes it over'],
   ['mirrorctl.sums', '`NAME.sums`'],
   ['mirrorctl.changes', '`NAME.changes`'],
   ['mirrorctl.backup', 'a backup, in its qcow2 header'],

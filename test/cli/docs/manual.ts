@@ -18,9 +18,9 @@ import { EXIT_MEANINGS } from './error-page.ts';
 export const FILES: readonly (readonly [string, string])[] = [
   [
     'STATE_DIR/NAME.json',
-    'definition of a mirror. STATE_DIR is /var/lib/mirrorctl for root, otherwise $XDG_STATE_HOME/mirrorctl or ~/.local/state/mirrorctl',
+    'copy of the definition of a mirror, for scripts. STATE_DIR is /var/lib/mirrorctl for root, otherwise $XDG_STATE_HOME/mirrorctl or ~/.local/state/mirrorctl',
   ],
-  ['STATE_DIR/NAME.state.json', 'state file: the primary, and which legs are out of sync'],
+  ['STATE_DIR/NAME.state.json', 'state file: the definition, the primary, which legs are out of sync, and the last check'],
   [
     'STATE_DIR/saved/NAME-TIME.tar',
     'the blocks that a leg has lost in a recovery or a replacement',

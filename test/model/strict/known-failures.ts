@@ -67,14 +67,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     history: 'local; corrupt a 12800+512; lose-system-disk; boot; backup',
   },
   {
-    kind: 'service: doubtful backup (named leg, remote)',
-    fault:
-      'After the owner has named a leg, a backup calls a block doubtful although an up-to-date leg has it.',
-    seed: 2019,
-    history:
-      'remote; kill-daemon; write-directly a 8k+4k; name a source; kill-daemon; boot; backup',
-  },
-  {
     kind: 'status: safe with corruption (lost system disk, etcd)',
     fault:
       'Once the checksums are lost with the system disk, corruption is copied to another leg and called safe.',
