@@ -1,5 +1,6 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { RegionGeometry } from '../../src/core/region-geometry.ts';
 import { byteCount } from '../../src/core/units.ts';
@@ -7,9 +8,11 @@ import type { CheckReport } from '../../src/schema/check-report.ts';
 import { EMPTY_TALLY } from '../../src/schema/check-report.ts';
 import type { LegPlace } from '../../src/schema/definition.ts';
 import { readCheckFile, writeCheckReport } from '../../src/state-dir/check-file.ts';
+import { readDefinition } from '../../src/state-dir/definition-file.ts';
 import { withState } from '../../src/state-dir/mirror-record.ts';
 import { filePath } from '../../src/state-dir/paths.ts';
 import { commitRecord } from '../../src/state-dir/record-file.ts';
+import { findStateFile } from '../../src/state-dir/state-file.ts';
 import { scratchDirectory } from '../scratch-directory.ts';
 import { HOME } from './example-definition.ts';
 
@@ -41,6 +44,17 @@ test('a report is read as it was written', () => {
   expect(readCheckFile(paths, HOME).report).toBe(null);
   writeCheckReport(paths, HOME, REPORT);
   expect(readCheckFile(paths, HOME).report).toEqual(REPORT);
+});
+
+test('a stored record is read with its state and its mismatch', () => {
+  const paths = newStatePaths();
+  const fixture = path.join(import.meta.dirname, '../../fixtures/record');
+  copyFileSync(`${fixture}/m.json`, `${paths.stateDir}/m.json`);
+  const record = gunzipSync(readFileSync(`${fixture}/m.state.json.gz`));
+  writeFileSync(`${paths.stateDir}/m.state.json`, record);
+  const definition = readDefinition(paths, 'm');
+  expect(findStateFile(paths, definition)).toMatchObject({ session: 1, legs: definition.legs });
+  expect(readCheckFile(paths, definition).report?.differing).toEqual([1, 1]);
 });
 
 test('a separate report of another mirror, or with another region size, is ignored', () => {

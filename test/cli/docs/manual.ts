@@ -20,7 +20,10 @@ export const FILES: readonly (readonly [string, string])[] = [
     'STATE_DIR/NAME.json',
     'copy of the definition of a mirror, for scripts. STATE_DIR is /var/lib/mirrorctl for root, otherwise $XDG_STATE_HOME/mirrorctl or ~/.local/state/mirrorctl',
   ],
-  ['STATE_DIR/NAME.state.json', 'state file: the definition, the primary, which legs are out of sync, and the last check'],
+  [
+    'STATE_DIR/NAME.state.json',
+    'state file: the definition, the primary, which legs are out of sync, and the last check',
+  ],
   [
     'STATE_DIR/saved/NAME-TIME.tar',
     'the blocks that a leg has lost in a recovery or a replacement',
