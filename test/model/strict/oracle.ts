@@ -76,6 +76,8 @@ interface Piece {
   isNamed: boolean;
   /** Versions that were valid after a crash, until a client read another one. */
   readonly ruledOut: number[];
+  /** Versions that were never good, but may be served because their block was named. */
+  readonly admitted: number[];
   /** Until the next flush, a leg may still have such a version, or get it back from a power cut. */
   hasUnflushedDecision: boolean;
   /** The flushed value that the owner's choice has displaced. */
@@ -92,6 +94,8 @@ export class Oracle {
   readonly #pieces: Piece[];
   /** The values on each disk at the last look. */
   #seen = new Map<string, number[]>();
+  /** The pieces that were trimmed since that look. Zeroes that a disk had before are no copy of the trim. */
+  readonly #trimmed = new Set<Piece>();
   /** By piece: a good value that was overwritten, and so must stay in a saved file. */
   readonly #saved = new Map<number, number>();
 
@@ -105,6 +109,7 @@ export class Oracle {
       isNamed: false,
       displaced: null,
       ruledOut: [],
+      admitted: [],
       hasUnflushedDecision: false,
       lostCaches: 'none',
       planted: new Map(),
@@ -115,6 +120,7 @@ export class Oracle {
   beginWrite(offset: number, data: Buffer): void {
     for (const [piece, value, block] of this.#pair(offset, data)) {
       this.grades.busy(block, Number.POSITIVE_INFINITY);
+      if (value === 0 && !piece.current.includes(0)) this.#trimmed.add(piece);
       piece.current.push(value);
       piece.durable.push(value);
       [piece.isNamed, piece.displaced] = [false, null];
@@ -252,6 +258,7 @@ export class Oracle {
         throw new Failure('named leg', 'overwritten', blockOf(at), disk);
     }
     for (const { disk, at, old } of changes) this.#checkOverwrite(disk, at, old);
+    this.#trimmed.clear();
     const archives = this.#saved.size > 0 ? this.#evidence.archives() : [];
     for (const [at, value] of this.#saved) {
       if (!findSaved(archives, at).includes(value))
@@ -262,7 +269,7 @@ export class Oracle {
   #checkOverwrite(disk: string, at: number, old: number): void {
     this.grades.busy(blockOf(at), this.#evidence.nowMs());
     const loss = describeLoss(this.#pieces[at], disk, old, this.#seen.get(disk)[at]);
-    if (loss === null) return;
+    if (loss === null || (old === 0 && this.#trimmed.has(this.#pieces[at]))) return;
     if (!findSaved(this.#evidence.archives(), at).includes(old))
       throw new Failure('good copy', loss, blockOf(at), disk);
     this.#saved.set(at, old);
@@ -340,8 +347,10 @@ export class Oracle {
   #admit(block: number, { legs }: Status): void {
     for (const at of piecesOf(rangeOf(block))) {
       const values = legs.flatMap(({ path }) => this.#seen.get(diskAt(path))?.[at] ?? []);
-      this.#pieces[at].current.push(...values);
-      this.#pieces[at].durable.push(...values);
+      const { current, durable, admitted } = this.#pieces[at];
+      admitted.push(...values.filter((value) => !durable.includes(value)));
+      current.push(...values);
+      durable.push(...values);
     }
   }
 
@@ -365,8 +374,8 @@ function describeLoss(piece: Piece, disk: string, old: number, now: number): str
   const planted = piece.planted.get(disk);
   if (planted?.value === old && planted.mustBeKept) return 'direct write overwritten';
   if (piece.displaced === old) return 'overwritten by a direct write that the owner chose';
-  const isGood = piece.current.includes(old) && !piece.current.includes(now);
-  return isGood ? `overwritten by ${describe(piece, now)}` : null;
+  const isGood = piece.current.includes(old) && !piece.admitted.includes(old);
+  return isGood && !piece.current.includes(now) ? `overwritten by ${describe(piece, now)}` : null;
 }
 
 /** Where a value comes from that a read must not return. */
