@@ -24,6 +24,7 @@ import { startOf, WAS_CHANGED } from '../../engine/identity/judge-leg.ts';
 import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
 import type { AvailableDevices } from '../../legs/open-legs.ts';
 import { type CheckReport, hasPassed } from '../../schema/check-report.ts';
+import { NO_DAMAGE, unexplainedEverywhere } from '../../schema/damage-record.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
@@ -117,10 +118,17 @@ export async function admitTouchedLegs(
   // The check may have cleared records of damage.
   const checked = findStateFile(paths, definition)?.legs ?? [];
   const accepted = plan.stateFile as StateFile;
-  const legs = accepted.legs.map((record) => ({
-    ...record,
-    damage: (checked.find(({ uuid }) => uuid === record.uuid) ?? record).damage,
-  }));
+  const legs = accepted.legs.map((record, leg) => {
+    const { damage } = checked.find(({ uuid }) => uuid === record.uuid) ?? record;
+    // The check has skipped the regions that are out of sync, so the resync saves what differs there.
+    const isUnchecked = plan.copyRegions > 0 && touched.legs.includes(legIndex(leg));
+    return {
+      ...record,
+      damage: isUnchecked
+        ? unexplainedEverywhere(damage ?? NO_DAMAGE, definition.sizeBytes)
+        : damage,
+    };
+  });
   // If this activation ends early, the next one does not see that the legs were touched.
   removeSideFile(filePath(paths, name, 'changes'));
   writeStateFile(paths, name, { ...accepted, legs });
