@@ -11,6 +11,7 @@ import type { Trust } from '../../engine/trust/trust.ts';
 import {
   type LegDamage,
   legDamage,
+  mayVerify,
   NO_DAMAGE,
   NOTES,
   storedDamage,
@@ -145,13 +146,14 @@ export class SharedDamage {
 
   /**
    * What an engine finds `unexplained` stays on its node, because each end of a session would otherwise cost
-   * transactions for all regions that were marked. Only `--source` stores that list.
+   * transactions for all regions that were marked. Only `--source` stores that list, and the part of it that
+   * is unverified, where the leg may have the only good version.
    */
   #toStore(leg: number): LegDamage | undefined {
     const own = this.#engine?.damage.records[leg];
     if (own?.unexplained === undefined) return own;
     const added = withoutBytes(own.unexplained, this.stored[leg]?.unexplained ?? NO_BYTES);
-    return withoutNote(own, 'unexplained', added);
+    return withoutNote(own, 'unexplained', withoutBytes(added, mayVerify(own)));
   }
 
   #firstOwed(done?: ReadonlySet<number>): number {

@@ -141,12 +141,15 @@ export class HealPath {
 
   /** Returns true if the records must be durable before the decision is. */
   #recordGrades({ region }: Healing, { range, named }: Evidence, judgement: Judgement): boolean {
-    const { damage, trust } = this.#state;
+    const { damage, trust, sums, syncMap } = this.#state;
     damage.endGrade('unverified', joinRanges(judgement.confirmed));
     if (named !== null) for (const grade of GRADES) damage.endGrade(grade, [range]);
     for (const rival of judgement.rivals) {
       trust.hold(rival, intersection(rival.legs, this.legsWithOwnData(region, rival)));
     }
+    // With checksums of the mirror, the start after its crash has noted this. A server can crash by itself.
+    if (sums === null)
+      trust.keepDifferences(joinRanges(judgement.graded.unverified), syncMap.behindLegs(region));
     const grades = GRADES.filter((grade) => judgement.graded[grade].length > 0);
     for (const grade of grades) this.#state.grade(grade, joinRanges(judgement.graded[grade]));
     return grades.length > 0 && !this.#state.isReadOnly;

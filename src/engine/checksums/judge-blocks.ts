@@ -10,7 +10,7 @@
  */
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
 import { bytesIn, commonBytes, endOf, joinRanges, overlaps } from '../../core/byte-ranges.ts';
-import { type Sum, UNKNOWN_SUM } from '../../core/sums.ts';
+import { type Sum, UNKNOWN_SUM, ZERO_SUM } from '../../core/sums.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { Damage, DamageBasis } from '../../schema/check-report.ts';
 import type { Grade } from '../../schema/damage-record.ts';
@@ -202,11 +202,13 @@ function followGrade(
     result.confirmed.push(place);
     return;
   }
-  // Without the earlier sums, any other version may be the right one.
+  // Without the earlier sums, any other version may be the right one, except the zeroes of a new disk.
   const earlier = histories.get(place.offset)?.earlier;
   const isRival = ({ sum, age }: (typeof versions)[number]): boolean =>
     age === NEWEST ||
-    (wasUnverified ? (earlier?.includes(sum) ?? true) : earlier?.includes(sum) === true);
+    (wasUnverified
+      ? (earlier?.includes(sum) ?? sum !== ZERO_SUM)
+      : earlier?.includes(sum) === true);
   const rivals = versions.filter((version) => version !== winner && isRival(version));
   const legs = rivals.reduce((all, version) => union(all, version.legs), NO_LEGS);
   if (without(legs, current) !== NO_LEGS)

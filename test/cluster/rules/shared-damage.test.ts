@@ -73,6 +73,16 @@ test('what an engine finds unexplained is not stored, also not with other damage
   expect(damage.of(0).unexplained).toEqual([block(2)]);
 });
 
+test('what is unexplained is stored where it is also unverified', () => {
+  const scene = new LogScene();
+  const node = scene.join('host1', 'shared');
+  const damage = attach(node);
+  damage.change(A, (record) => ({ ...record, unexplained: [block(2), block(4)] }));
+  damage.addGrade('unverified', [block(2)]);
+  writeState(node);
+  expect(attach(scene.join('host2', 'shared')).of(0).unexplained).toEqual([block(2)]);
+});
+
 test('a node knows of damage when it has marked the region, although its watch is late', () => {
   const scene = new LogScene();
   const [checker, writer] = [scene.join('host1', 'shared'), scene.join('host2', 'shared')];

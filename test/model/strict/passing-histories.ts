@@ -110,6 +110,12 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'etcd; corrupt b 17k+512; write 19k+6k; power-cut host1 state:all; audit',
   'a power cut interrupts a write to a block that is corrupt on one leg':
     'local; corrupt b 10k+512; kill-daemon; boot; write 14848+512; write 9728+4608; power-cut host1 state:all; boot',
+  'a resync saves a direct write to a dirty region of a touched leg':
+    'remote; commit 4k+4k; sleep 1; kill-daemon; lose-write b 4k+4k; boot; commit 20k+4k; wait; kill-daemon; write-directly b 16k+4k; boot; wait',
+  'a stale leg keeps its version of a block that a crashed server has left unverified':
+    'etcd; commit 12k+4k; power-cut all; advice; backup; corrupt a 8k+512; unplug b; commit 9k+512; power-cut host2; boot; commit 9k+512; read 0+48k; audit',
+  'zeroes on a new leg are no copy of a later trim':
+    'local; corrupt b 11k+512; destroy a; advice; trim 12k+4k',
   'status: needless grade (failover, remote)':
     'remote; commit 31232+8k; power-cut host2; boot; mend; corrupt b 21k+512; stop; failover',
 };
