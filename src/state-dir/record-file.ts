@@ -137,7 +137,7 @@ function isTakenOver(
 function updateCopy(paths: StatePaths, before: MirrorDefinition, next: MirrorDefinition): void {
   const copy = findCopy(paths, next);
   if (copy !== null && !isSame(copy, next)) attempt(() => writeCopy(paths, next));
-  if (!isSame(before, next)) announceLegs(before, next);
+  if (next !== before) announceLegs(before, next);
 }
 
 /** Replaces whatever record a mirror of this name has left. Throws STATE_WRITE_FAILED. */

@@ -40,7 +40,9 @@ test('an attachment has the settings that its device had before', () => {
   const stateDir = scratchDirectory();
   const stored = { ...readFixture('m.attached'), bootId: bootId() };
   fs.writeFileSync(path.join(stateDir, 'm.attached'), JSON.stringify(stored));
-  expect(readAttachment({ stateDir }, 'm')?.queue).toMatchObject({ scheduler: 'mq-deadline' });
+  expect(readAttachment({ stateDir, runtimeDir: stateDir }, 'm')?.queue).toMatchObject({
+    scheduler: 'mq-deadline',
+  });
 });
 
 test('a definition that names the records of renamed disks is read, with the disk of a new leg', () => {

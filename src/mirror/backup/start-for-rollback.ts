@@ -26,7 +26,8 @@ import type { LegDefinition, LegPlace, MirrorDefinition } from '../../schema/def
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
-import { findStateFile } from '../../state-dir/state-file.ts';
+import { publishDefinition } from '../../state-dir/record-file.ts';
+import { findStateFile, readStateFile } from '../../state-dir/state-file.ts';
 import type { MirrorFacts } from '../../store/mirror-store.ts';
 import { planActivation, startCommand } from '../activation/activate-mirror.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -195,7 +196,10 @@ function provide(
     const legs = from ? stored.legs.with(moved, to) : stored.legs;
     // The activation would leave these out.
     const otherDisks = losses.filter(({ isUnchosen }) => isUnchosen);
-    writeDefinition(paths, agreeToLose({ ...stored, sizeBytes, log, legs }, otherDisks));
+    const definition = agreeToLose({ ...stored, sizeBytes, log, legs }, otherDisks);
+    // Until the activation replaces a corrupt record, NAME.json has the definition.
+    if (readStateFile(paths, stored).ok) writeDefinition(paths, definition);
+    else publishDefinition(paths, definition);
   } finally {
     lock.release();
   }

@@ -1,17 +1,21 @@
 /**
  * The state file lists free space that must read as zeroes (engine/free-space/foreign-list.ts). Another program
  * may have stored files there since, so the list is dropped at any sign of that: a leak is better than a loss.
- * Disks have no stamp that outlasts a reboot, so a hash of the first bytes shows whether they were mounted.
+ * Disks have no stamp that outlasts a reboot, so their first bytes show whether they were mounted: by a hash
+ * after a deactivation, and by their checksums after a crash.
  */
 
 import { createHash } from 'node:crypto';
 import { tryOrNull } from '../../core/errors.ts';
+import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
+import type { ResumedSums } from '../../engine/checksums/resume-sums.ts';
 import { compareStamps, type FoundLeg } from '../../engine/identity/judge-leg.ts';
 import { withReadOnly } from '../../io/open/read-only-file.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { HEAD_PIECE_BYTES, HEAD_PIECES } from '../../schema/stamp-notes.ts';
+import { findFailingBlocks } from './rescued-legs.ts';
 import { isLogRestored } from './restored-log.ts';
 
 /** For a deactivation. `online`: the legs that respond. */
@@ -37,6 +41,20 @@ export function withoutOutdatedList(
   };
   const isOutdated = isLogRestored({ definition, stateFile }) || legs.some(isWritten);
   return isOutdated ? { ...stateFile, foreign: undefined } : stateFile;
+}
+
+/** Stricter than rescued-legs.ts: a block also counts if the crash could explain it. */
+export function withoutListIfMounted(
+  { found }: PlanInput,
+  plan: ActivationPlan,
+  sums: Pick<ResumedSums, 'table'>,
+): ActivationPlan {
+  if (plan.foreign === undefined || plan.crash?.isLast !== true) return plan;
+  const present =
+    plan.stateFile?.legs.filter((one, leg) => found[leg] && isCompleteHere(one)) ?? [];
+  const isUnchanged = (leg: LegRecord): boolean =>
+    tryOrNull(() => findFailingBlocks(leg, sums))?.length === 0;
+  return present.every(isUnchanged) ? plan : { ...plan, foreign: undefined };
 }
 
 const isCompleteHere = ({ path, missesSince }: LegRecord): boolean =>

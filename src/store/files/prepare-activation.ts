@@ -73,7 +73,7 @@ import { degradedError } from '../refuse-degraded.ts';
 import { ActiveFileStore } from './active-file-store.ts';
 import { findNeededLegs, withAwaitedLegs } from './awaited-legs.ts';
 import { CHANGES_FILE } from './changes-file.ts';
-import { withoutOutdatedList } from './foreign-evidence.ts';
+import { withoutListIfMounted, withoutOutdatedList } from './foreign-evidence.ts';
 import { KeptFile } from './kept-file.ts';
 import { KeptSums } from './kept-sums.ts';
 import {
@@ -170,7 +170,8 @@ function planSums(
   sums.plan(input, plan);
   const { resumed } = sums;
   if (resumed?.doubt === undefined) return plan;
-  return withRescuedLegs(paths, input, plan, { ...resumed, doubt: resumed.doubt });
+  const checked = withoutListIfMounted(input, plan, resumed);
+  return withRescuedLegs(paths, input, checked, { ...resumed, doubt: resumed.doubt });
 }
 
 /** The server of a named source would go on rejecting the blocks that were changed behind it. */

@@ -90,7 +90,10 @@ function isModifiedLater(
 }
 
 /** Of the first megabyte. */
-function findFailingBlocks({ path, offsetBytes }: LegPlace, { table }: ResumedSums): ByteRange[] {
+export function findFailingBlocks(
+  { path, offsetBytes }: LegPlace,
+  { table }: Pick<ResumedSums, 'table'>,
+): ByteRange[] {
   const { pageBytes, blockBytes, sizeBytes } = table.layout;
   const head = { offset: 0, length: Math.min(HEAD_BYTES, sizeBytes) };
   return withReadOnly(path, (file) =>

@@ -10,6 +10,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { PROBLEM_IDS } from '../../../../src/schema/status/diagnosis.ts';
 import type { MirrorStatus } from '../../../../src/schema/status/mirror-status.ts';
 import { expectStepsOfText } from '../../../status/expect-steps.ts';
+import { splitRecord } from '../../../stored-record.ts';
 import { ModelAdministrator } from '../support/model-administrator.ts';
 import { ModelLeg } from '../support/model-leg.ts';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
@@ -459,7 +460,11 @@ problem('free-space-differs', 'recovery is paused', async () => {
 });
 problem('log-lost', 'the log is deleted', () => start().then(() => fs.rmSync(mirror.logFile)));
 problem('file-unreadable', 'the settings', () => inactive().then(() => spoil('m.settings')));
-problem('file-unreadable', 'the last check', () => inactive().then(() => spoil('m.check')));
+problem('file-unreadable', 'the last check of 0.9.0', async () => {
+  await inactive();
+  splitRecord(fs, mirror.stateDir);
+  spoil('m.check');
+});
 problem('core-log', 'an inactive mirror', () => inactive('--log core'));
 problem('copy-planned', 'a leg has returned', async () => {
   await failLeg().then(stop);

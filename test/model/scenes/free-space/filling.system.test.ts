@@ -326,6 +326,25 @@ describe('if the primary is missing after a restart', () => {
       await poll(() => storedState(fs, mirror.stateDir).foreign).toBeUndefined();
     },
   );
+
+  test('files that a rescue system has stored in free space after a crash are not zeroed', async () => {
+    const mirror = await formatted(['--checksums']);
+    await mirror.do('recovery', 'pause', 'm');
+    // The crash leaves the superblock undecided, so a change there does not stop the healing.
+    await mirror.write(0);
+    await mirror.kill();
+    await mirror.disks[0].unplug();
+    const [file, at] = [randomBytes(BLOCK), FAR + 2 * BLOCK];
+    for (const offset of [0, at]) mirror.disks[1].medium.bytes.set(file, offset);
+    await mirror.activate();
+    await mirror.do('recovery', 'throttle', 'm', '100%');
+    await pass(5000);
+    expect(
+      contentOf(mirror.disks[1])
+        .subarray(at, at + BLOCK)
+        .equals(file),
+    ).toBe(true);
+  });
 });
 
 test('an inactive mirror keeps its primary during the fill, too', async () => {
