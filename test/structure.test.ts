@@ -134,6 +134,8 @@ test('only record-file.ts reads or writes the record of a mirror', () => {
     'state-dir/separate-files.ts',
     'state-dir/state-file.ts',
     'status/record-errors.ts',
+    // It looks at the time of the last commit.
+    'store/files/rescued-legs.ts',
   ]);
 });
 

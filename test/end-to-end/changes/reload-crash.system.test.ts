@@ -1,15 +1,15 @@
 /**
- * The engine is killed while a leg is replaced: after each rename that puts a new definition or
- * state file in place. The directory is synced after each rename, so strace counts these syncs and
- * kills the engine. The next activation must find no stale leg and all acknowledged data.
+ * The engine is killed while a leg is replaced: before each write to a slot of the record, which strace
+ * counts. The next activation must find no stale leg and all acknowledged data.
  */
 
-import { readFileSync } from 'node:fs';
+import fs, { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { execa, execaSync } from 'execa';
 import { expect, test, vi } from 'vitest';
 import { IS_SAMPLE, timeLimitOf } from '../../sample.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { recordFile, storedRecord } from '../../stored-record.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
 import { MIB, makeFile, type ScratchMirror } from '../support/scratch-mirror.ts';
@@ -19,17 +19,16 @@ vi.setConfig({ testTimeout: timeLimitOf(600_000) });
 
 const MIRRORCTL = path.resolve(import.meta.dirname, '../../../bin/mirrorctl');
 const SIZE = 4 * MIB;
-const STRACE = ['-f', '-o', '/dev/null', '-e', 'trace=fsync'];
+const STRACE = ['-f', '-o', '/dev/null', '-e', 'trace=pwrite64'];
 /** More than any change needs. */
-const WRITES_MAX = 48;
+const WRITES_MAX = 64;
 /**
- * Before it serves, the first activation replaces the state file and the definition, then twice the
- * state file and once the definition (engine/activation/record-order.ts), and stores the paths of the
- * legs in NAME.health. The list of clients is written and removed for the one that writes.
+ * Before it serves, the first activation commits the record five times
+ * (engine/activation/record-order.ts). Each commit writes both slots.
  */
-const FIRST_WRITE = 9;
-/** Only the full run kills at each write. From the second one on, this step also meets the eighth. */
-const SAMPLED_STEP = 3;
+const FIRST_WRITE = 11;
+/** Only the full run kills at each write. An odd step meets both slots. */
+const SAMPLED_STEP = 5;
 
 const missing = straceMissing();
 if (missing !== null) console.log(`skipped: crashes between writes (${missing})`);
@@ -39,8 +38,7 @@ function straceMissing(): string | null {
   return failed ? (shortMessage ?? 'strace failed') : null;
 }
 
-const definitionOf = ({ mirror }: World) =>
-  JSON.parse(readFileSync(path.join(mirror.stateDir, 'm.json'), 'utf8'));
+const definitionOf = ({ mirror }: World) => storedRecord(fs, mirror.stateDir).definition;
 const isChanging = (world: World) =>
   definitionOf(world).legs.some(({ stage }: { stage?: string }) => stage !== undefined);
 
@@ -68,8 +66,9 @@ interface Doomed {
 
 /** Activates under strace; resolves once it serves. */
 async function activateDoomed({ mirror }: World, write: number): Promise<Doomed> {
-  const inject = `inject=fsync:signal=SIGKILL:when=${write}`;
-  const words = [...STRACE, '-P', mirror.stateDir, '-e', inject, MIRRORCTL, 'activate', 'm'];
+  const inject = `inject=pwrite64:signal=SIGKILL:when=${write}`;
+  const record = ['-P', recordFile(mirror.stateDir)];
+  const words = [...STRACE, ...record, '-e', inject, MIRRORCTL, 'activate', 'm'];
   const env = { MIRRORCTL_STATE_DIR: mirror.stateDir };
   const traced = execa('strace', words, { reject: false, env });
   const doomed = { hasEnded: false, ended: traced };
@@ -136,8 +135,7 @@ test.skipIf(missing !== null)(
       write += IS_SAMPLE && write > FIRST_WRITE ? SAMPLED_STEP : 1;
       expect(write).toBeLessThan(WRITES_MAX);
     }
-    // State file and definition, before and after the log is written, at the start and at the end
-    // of the change.
+    // Both slots, before and after the log is written, at the start and at the end of the change.
     expect(write).toBeGreaterThanOrEqual(FIRST_WRITE + 8);
     expect([...outcomes].sort()).toEqual(['abc', 'nbc']);
   },

@@ -179,7 +179,7 @@ testUnless(noEtcd ?? missing('strace'))(
       expect(await m.status()).toMatchObject({ health: 'ok', inSyncRegions: 16 });
       return wasKilled;
     };
-    for (let flush = IS_SAMPLE ? 2 : 1, goesOn = true; goesOn; flush += IS_SAMPLE ? 6 : 1) {
+    for (let flush = IS_SAMPLE ? 4 : 1, goesOn = true; goesOn; flush += IS_SAMPLE ? 6 : 1) {
       await m.type('set m checksums=on');
       goesOn = await interrupt(
         flush,

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { fillFileSystem, noMounts, smallFileSystem } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
-import { storedState } from '../../stored-record.ts';
+import { splitRecord, storedState } from '../../stored-record.ts';
 import { PtyScreen } from '../../tui/terminal/pty-screen.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { MIB, MIRRORCTL, makeFile, ScratchMirror } from '../support/scratch-mirror.ts';
@@ -121,8 +121,8 @@ test('a full disk is the reason that the command reports', async ({ skip }) => {
   if (noMounts !== null) skip(noMounts);
   const fileSystem = smallFileSystem(256 * 1024);
   mirror = await newMirror(path.join(fileSystem, 'state'));
-  await mirror.activate();
-  await mirror.do('deactivate', 'm');
+  // A mirror of 0.9.0 needs space for its record.
+  splitRecord(fs, mirror.stateDir);
   const filler = await fillFileSystem(fileSystem);
   for (const flags of [['--detach'], []]) {
     const { exitCode, stderr } = await mirror.run('activate', 'm', ...flags);
