@@ -98,10 +98,11 @@ export function healingStoppedAttention(name: string, isRescued = false): Attent
   };
 }
 
-/** `failure`: symbolic errno. */
-export function sumsFailedAttention(name: string, failure: string | null): Attention {
+/** `failure`: symbolic errno. `isVoid`: false if only new pages find no room. */
+export function sumsFailedAttention(name: string, failure: string | null, isVoid = true): Attention {
+  const result = isVoid ? 'written regions stay marked in the log' : 'new data may get none';
   return {
-    status: `the checksums cannot be stored: ${formatErrno(failure ?? undefined)}`,
+    status: `the checksums cannot be stored: ${formatErrno(failure ?? undefined)}; ${result}`,
     action: [
       step('make the state directory writable, or free space there'),
       actionToMoveSums(name),

@@ -271,7 +271,7 @@ function findSumsProblem(
   error: MirrorError | null,
 ): Attention | null {
   if (error !== null) return noSumsAttention(name, error);
-  if (sums?.failure != null) return sumsFailedAttention(name, sums.failure);
+  if (sums?.failure != null) return sumsFailedAttention(name, sums.failure, sums.isVoid);
   return sums?.isUnreadable ? unreadableSumsAttention(name) : null;
 }
 

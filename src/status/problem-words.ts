@@ -266,7 +266,7 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
     headline: 'Checksums cannot be stored',
     step: 'make the state directory writable, or free space there',
     describe: ofDaemon(({ definition, engine }) =>
-      sumsFailedAttention(definition.name, engine.sums?.failure ?? null),
+      sumsFailedAttention(definition.name, engine.sums?.failure ?? null, engine.sums?.isVoid),
     ),
   },
   'checksums-unreadable': {

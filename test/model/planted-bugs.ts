@@ -10,8 +10,8 @@ interface PlantedBug {
 }
 
 const SUMS_DISCARDED: Patch = {
-  text: 'if (reason !== null || isCopy) return',
-  by: 'if (reason !== null || isCopy || header.isOpen) return',
+  text: 'const age = findAge(stored, facts, plan);',
+  by: 'if (stored.header.isOpen) return "of a bug"; const age = findAge(stored, facts, plan);',
 };
 const MISMATCHES_IGNORED: Patch = {
   text: 'const isKept = view.differing[region]',

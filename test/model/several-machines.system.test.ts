@@ -78,7 +78,7 @@ test.each([
   },
   {
     bug: 'a crash discards the checksums of a server',
-    patch: { text: 'isOpen && (stored.isCopy ||', by: 'isOpen && (true ||' },
+    patch: { text: 'isOpen && isWrittenLater(leg,', by: 'isOpen || isWrittenLater(leg,' },
     history: 'a server that was killed serves no rot',
     check: 'wrong read',
   },

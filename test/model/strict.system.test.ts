@@ -171,8 +171,8 @@ test.each([
     bug: 'a zone closes before its blocks are decided',
     patches: [
       {
-        text: 'const all = before.isDamaged ? whole : [',
-        by: 'const all = before.isDamaged ? whole : stateFile?.hints ? [] : [',
+        text: 'const all = table.isDamaged ? whole : [',
+        by: 'const all = table.isDamaged ? whole : stateFile?.hints ? [] : [',
       },
     ],
     history:
@@ -183,8 +183,8 @@ test.each([
     bug: 'a start ignores the open zones',
     patches: [
       {
-        text: 'const open = header.isOpen ? marked(before.openRanges)',
-        by: 'const open = false ? marked(before.openRanges)',
+        text: 'const open = stored.header.isOpen ? marked(table.openRanges)',
+        by: 'const open = false ? marked(table.openRanges)',
       },
     ],
     history: 'local; write 16k+4k; power-cut all state:all; boot; read 0+48k',

@@ -244,6 +244,10 @@ const inStore = (values) => (facts) => Object.assign(facts.store, values);
 const inEngine = (values) => (facts) => Object.assign(facts.engine, values);
 const inLastLeg = (values) => (facts) => Object.assign(facts.engine.legs[2], values);
 
+const inSums = (values) => (facts) => {
+  facts.engine.sums = { coveredBytes: SIZE, failure: null, ...facts.engine.sums, ...values };
+};
+
 const OF_BOTH = {
   'no-usable-copy': (facts) => loseLeg(facts, 0),
   'rollback-unfinished': inFacts({ interruptedRollback: failure('MIRROR_BUSY', 'half done') }),
@@ -300,10 +304,8 @@ const OF_DAEMON = {
   'disk-dead': inFacts({ deadDisk: { status: 'no attacher', action: [step('attach it')] } }),
   'leg-failed': (facts) => loseLeg(facts, 1),
   'leg-disconnected': inLastLeg({ connection: { connected: false, problem: 'no route' } }),
-  'checksums-unwritable': inEngine({ sums: { coveredBytes: SIZE, failure: 'ENOSPC' } }),
-  'checksums-unreadable': inEngine({
-    sums: { coveredBytes: SIZE, failure: null, isUnreadable: true },
-  }),
+  'checksums-unwritable': inSums({ failure: 'ENOSPC' }),
+  'checksums-unreadable': inSums({ isUnreadable: true }),
   'checksums-missing': inStore({ sumsError: failure('STATE_WRITE_FAILED', 'no sums') }),
   'out-of-sync': (facts) => {
     missWrite(facts, 1);

@@ -219,13 +219,15 @@ function findLagging(
 ): Pick<ActivationPlan, 'lagging' | 'unwatched' | 'witnesses'> {
   const { stateFile, blank } = legs;
   const intact = findIntact(input, legs);
+  const isLogKnown = isRecordCurrent(input, legs);
   const records = stateFile?.legs ?? [];
   const isBlank = (leg: number): boolean => blank.includes(legIndex(leg));
   const legsWith = (test: (record: LegRecord, leg: number) => boolean): LegIndex[] =>
     records.flatMap((record, leg) => {
-      const isLagging =
-        isMissing(input.found[leg]) ||
-        bytesIn(intact[leg] ?? NO_BYTES) < input.definition.sizeBytes;
+      const lacksWrites = isLogKnown
+        ? bytesIn(intact[leg] ?? NO_BYTES) < input.definition.sizeBytes
+        : record.missesSince !== null;
+      const isLagging = isMissing(input.found[leg]) || lacksWrites;
       const isOwn = hasHadData(record) && (!isBlank(leg) || hasOwnLabel(input, leg));
       return isLagging && isOwn && test(record, leg) ? [legIndex(leg)] : [];
     });

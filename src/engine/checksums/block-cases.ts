@@ -7,6 +7,7 @@ import {
   hasSeveral,
   intersection,
   type LegMask,
+  legsOf,
   maskOfLegs,
   NO_LEGS,
   union,
@@ -35,7 +36,7 @@ export interface Evidence
   readonly witnesses: LegMask;
   /** The bytes that a crash has left undecided. */
   readonly undecided: ByteRanges;
-  readonly damage: Pick<KnownDamage, 'wrongIn' | 'doubtedIn' | 'graded'>;
+  readonly damage: Pick<KnownDamage, 'wrongIn' | 'doubtedIn' | 'graded' | 'of'>;
 }
 
 export interface SurveyedBlock extends BlockCase {
@@ -98,21 +99,23 @@ function describeBlock(
   };
   // After a partial write, the record knows which bytes of a block are still corrupt; a server does not.
   const unrecorded = evidence.expected === null ? current : without(current, own.corrupt);
-  if (hasSum) return isUndecided && isIncomplete ? withoutCrash(own) : own;
+  if (hasSum) return isUndecided && isIncomplete ? withoutCrash(own, evidence) : own;
   return intersection(rejected, unrecorded) === NO_LEGS ? own : byVerdicts(own, evidence);
 }
 
 /**
  * No interrupted write explains why legs differ that are in sync. If one of them matches the checksum, the
  * others are corrupt. If none does, or several agree against it, the checksum may be old, and the owner decides.
+ * So it is if only a leg matches that was stale or away, because the log may be as old as the checksum.
  */
-function withoutCrash(block: SurveyedBlock): SurveyedBlock {
+function withoutCrash(block: SurveyedBlock, { damage }: Evidence): SurveyedBlock {
   const inSync = block.versions
     .map(({ legs, age }) => ({ legs: intersection(legs, block.inSync), age }))
     .filter(({ legs }) => legs !== NO_LEGS);
   if (inSync.length < 2) return block;
   const isOutvoted = inSync.some(({ legs, age }) => age !== NEWEST && hasSeveral(legs));
-  if (!isOutvoted && inSync.some(({ age }) => age === NEWEST))
+  const isSound = (leg: LegIndex): boolean => !overlaps(damage.of(leg).unexplained ?? [], block.place);
+  if (!isOutvoted && inSync.some(({ legs, age }) => age === NEWEST && legsOf(legs).some(isSound)))
     return { ...block, isUndecided: false };
   const versions = block.versions.map((version) => ({ ...version, age: NO_CANDIDATE }));
   return { ...block, versions, hasSum: false };

@@ -512,13 +512,14 @@ export class Trust {
 
   /**
    * Call it after a flush. Legs that are not stale are intact everywhere again, and those that are also in
-   * sync have no data of their own any more.
+   * sync have no data of their own any more, unless an old log may only call them so.
    */
   sweep(): void {
     const current = without(this.#map.allLegs, this.staleLegs);
     this.#intact?.renew(current);
     const equal = without(current, this.#map.incompleteLegs);
-    this.#damage.change(equal, (record) => withoutNote(record, 'unexplained'));
+    if (!this.#isIncomplete)
+      this.#damage.change(equal, (record) => withoutNote(record, 'unexplained'));
     this.#dismissWitnesses(equal);
   }
 

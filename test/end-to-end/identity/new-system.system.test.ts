@@ -90,7 +90,7 @@ test('a region that is not compared yet is read from one leg, also after a resta
   expect(await m.mirror.status()).toMatchObject({ mismatchedRegions: 1, uncomparedRegions: 0 });
 });
 
-test('checksums that were put back in place after a crash are discarded', async () => {
+test('checksums that were put back in place after a crash are noticed', async () => {
   needOneDaemonProcess();
   const m = await scene('a b', 'checksums=on');
   const sums = path.join(m.mirror.stateDir, 'm.sums');
@@ -162,9 +162,23 @@ test.each(['-r', '-a'])(
   },
 );
 
-const LOSSES_OF_SUMS = {
+const DOUBTS_OF_SUMS = {
   'the state file is touched': (m) => fs.utimesSync(m.file('state/m.state.json'), 1, 1),
   'the sums get other permissions': (m) => fs.chmodSync(m.file('state/m.sums'), 0o640),
+};
+
+test.each(Object.keys(DOUBTS_OF_SUMS))('the checksums decide if after a crash %s', async (doubt) => {
+  needOneDaemonProcess();
+  const m = await scene('a b', 'checksums=on');
+  await m.write(0);
+  await m.mirror.kill();
+  m.rot('a');
+  DOUBTS_OF_SUMS[doubt](m);
+  await m.start();
+  await expect.poll(() => m.versions(), WAIT_LIMIT).toEqual([1, 1]);
+});
+
+const LOSSES_OF_SUMS = {
   'the sums are damaged': (m) => fs.writeFileSync(m.file('state/m.sums'), 'x'),
   'the sums are deleted': (m) => fs.rmSync(m.file('state/m.sums')),
 };

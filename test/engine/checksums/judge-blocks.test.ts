@@ -7,6 +7,7 @@ const named = (wrong: number) => ({
   wrongIn: () => wrong,
   doubtedIn: () => wrong,
   graded: () => [],
+  of: () => ({}),
 });
 
 /** `contents`: a character for each leg; letters that differ only in case have one sum. */
@@ -90,4 +91,10 @@ test.each([
 ])('a sum of a that may be old, with the legs %s in sync, gives: %s', (contents, verdict) => {
   const adopted = { undecided: [{ offset: 0, length: 4096 }], isIncomplete: true };
   expect(judge('a', contents, adopted)).toBe(verdict);
+});
+
+test('a leg that was stale does not win by matching a sum that may be old', () => {
+  const block = [{ offset: 0, length: 4096 }];
+  const damage = { ...named(NO_LEGS), of: (leg: number) => ({ unexplained: leg ? block : [] }) };
+  expect(judge('a', 'ba', { undecided: block, isIncomplete: true, damage })).toBe('disputed, no sum');
 });

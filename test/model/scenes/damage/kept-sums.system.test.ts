@@ -98,6 +98,13 @@ describe('checksums that may be older than the data', () => {
     expect(fs.readFileSync(legs[1]).equals(changed)).toBe(true);
   });
 
+  test('heal corruption after --accept-log', async () => {
+    const summed = await stopped();
+    for (const leg of summed.legs) damage(leg, WRITTEN, changeBlock(summed.data));
+    corrupt(summed.legs[0]);
+    await expectHealed(summed, '--accept-log', '--yes');
+  });
+
   test('still protect a source that nobody has written to', async () => {
     const { mirror, legs, data } = await stopped();
     const client = await mirror.serve([], '--source', '0', '--yes', '--throttle', '16k/s');
