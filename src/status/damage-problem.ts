@@ -99,7 +99,11 @@ export function healingStoppedAttention(name: string, isRescued = false): Attent
 }
 
 /** `failure`: symbolic errno. `isVoid`: false if only new pages find no room. */
-export function sumsFailedAttention(name: string, failure: string | null, isVoid = true): Attention {
+export function sumsFailedAttention(
+  name: string,
+  failure: string | null,
+  isVoid = true,
+): Attention {
   const result = isVoid ? 'written regions stay marked in the log' : 'new data may get none';
   return {
     status: `the checksums cannot be stored: ${formatErrno(failure ?? undefined)}; ${result}`,

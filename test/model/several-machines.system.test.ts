@@ -72,7 +72,7 @@ test.each([
   },
   {
     bug: 'a write to a part of a block gives rot a checksum',
-    patch: { text: 'damaged.length === 0 ? after :', by: 'true ? after :' },
+    patch: { text: 'damaged === 0 ? after :', by: 'true ? after :' },
     history: 'a write beside rot does not hide it',
     check: 'wrong read',
   },

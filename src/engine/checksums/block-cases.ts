@@ -114,7 +114,8 @@ function withoutCrash(block: SurveyedBlock, { damage }: Evidence): SurveyedBlock
     .filter(({ legs }) => legs !== NO_LEGS);
   if (inSync.length < 2) return block;
   const isOutvoted = inSync.some(({ legs, age }) => age !== NEWEST && hasSeveral(legs));
-  const isSound = (leg: LegIndex): boolean => !overlaps(damage.of(leg).unexplained ?? [], block.place);
+  const isSound = (leg: LegIndex): boolean =>
+    !overlaps(damage.of(leg).unexplained ?? [], block.place);
   if (!isOutvoted && inSync.some(({ legs, age }) => age === NEWEST && legsOf(legs).some(isSound)))
     return { ...block, isUndecided: false };
   const versions = block.versions.map((version) => ({ ...version, age: NO_CANDIDATE }));

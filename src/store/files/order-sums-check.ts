@@ -3,6 +3,7 @@
  *
  *   sums are missing that nothing else computes    a check of all regions
  *   a leg may have been written after a crash       the same, to find those blocks
+ *   the sums may be older than the data            the same, to record where they cannot decide
  *   a crash has interrupted a check                it starts again without repair, because a leg may have been written since
  */
 import {
@@ -38,11 +39,12 @@ export function orderSumsCheck(
   const unsummed = bytesIn(findUnsummed(paths, input, plan, sums));
   const lacksSums = unsummed > UNSUMMED_SHARE_MAX * definition.sizeBytes;
   const hasCrashed = stateFile?.open === true;
-  const isAdopted = sums.resumed?.adoptedBecause !== undefined;
-  const isRescued = (hasCrashed || isAdopted) && plan.damage.some((one) => one.isRescued);
+  const isAdopted =
+    sums.resumed?.adoptedBecause !== undefined && plan.copyRegions < plan.geometry.regionCount;
+  const isRescued = hasCrashed && plan.damage.some((one) => one.isRescued);
   const isOutdated = hasCrashed || (lacksSums && sums.isLost);
   const { regionCount } = plan.geometry;
-  const check = chooseCheck(report, regionCount, lacksSums || isRescued, isOutdated);
+  const check = chooseCheck(report, regionCount, lacksSums || isRescued || isAdopted, isOutdated);
   if (check === null) return;
   const differing = new Uint8Array(regionCount);
   const recorder = new CheckRecorder(definition, report, differing, () => new Date());

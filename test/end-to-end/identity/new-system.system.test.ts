@@ -117,7 +117,7 @@ async function restoreAfterCrash(m, prepare, flags = '-a') {
   m.copy('old', m.mirror.stateDir, flags);
 }
 
-test('a stale leg is neither read nor overwritten where a restored log calls it clean', async () => {
+test('a stale leg is not read, and its version not lost, where a restored log calls it clean', async () => {
   const m = await scene('a b', 'checksums=on read-policy=leg:1');
   await restoreAfterCrash(m, 'leg fail m b');
   await m.mirror.activate();
@@ -126,9 +126,12 @@ test('a stale leg is neither read nor overwritten where a restored log calls it 
   const client = await m.mirror.connect();
   expect((await client.read(ROTTEN, BLOCK))[0]).toBe(2);
   client.close();
-  await m.errorOf('check m');
-  expect(await m.mirror.status()).toMatchObject({ mismatchedRegions: 1 });
-  expect(m.versions()).toEqual([2, 1]);
+  await m.mirror.run('check', 'm');
+  // The block is decided either while the leg is offline, or against it.
+  const { mismatchedRegions, unverifiedRanges } = await m.mirror.status();
+  if (mismatchedRegions === 1) return expect(m.versions()).toEqual([2, 1]);
+  expect([m.versions(), unverifiedRanges]).toEqual([[2, 2], [{ offset: ROTTEN, length: BLOCK }]]);
+  expect(await m.do('events m')).toMatch(new RegExp(`byte ${ROTTEN}; its version is saved`));
 });
 
 test('a backup and a check find the writes that a restored log lacks', async () => {
@@ -167,16 +170,19 @@ const DOUBTS_OF_SUMS = {
   'the sums get other permissions': (m) => fs.chmodSync(m.file('state/m.sums'), 0o640),
 };
 
-test.each(Object.keys(DOUBTS_OF_SUMS))('the checksums decide if after a crash %s', async (doubt) => {
-  needOneDaemonProcess();
-  const m = await scene('a b', 'checksums=on');
-  await m.write(0);
-  await m.mirror.kill();
-  m.rot('a');
-  DOUBTS_OF_SUMS[doubt](m);
-  await m.start();
-  await expect.poll(() => m.versions(), WAIT_LIMIT).toEqual([1, 1]);
-});
+test.each(Object.keys(DOUBTS_OF_SUMS))(
+  'the checksums decide if after a crash %s',
+  async (doubt) => {
+    needOneDaemonProcess();
+    const m = await scene('a b', 'checksums=on');
+    await m.write(0);
+    await m.mirror.kill();
+    m.rot('a');
+    DOUBTS_OF_SUMS[doubt](m);
+    await m.start();
+    await expect.poll(() => m.versions(), WAIT_LIMIT).toEqual([1, 1]);
+  },
+);
 
 const LOSSES_OF_SUMS = {
   'the sums are damaged': (m) => fs.writeFileSync(m.file('state/m.sums'), 'x'),

@@ -96,5 +96,7 @@ test.each([
 test('a leg that was stale does not win by matching a sum that may be old', () => {
   const block = [{ offset: 0, length: 4096 }];
   const damage = { ...named(NO_LEGS), of: (leg: number) => ({ unexplained: leg ? block : [] }) };
-  expect(judge('a', 'ba', { undecided: block, isIncomplete: true, damage })).toBe('disputed, no sum');
+  expect(judge('a', 'ba', { undecided: block, isIncomplete: true, damage })).toBe(
+    'disputed, no sum',
+  );
 });
