@@ -72,13 +72,13 @@ test.each([
   },
   {
     bug: 'a write to a part of a block gives rot a checksum',
-    patch: { text: 'damaged.length === 0 ? after :', by: 'true ? after :' },
+    patch: { text: 'damaged === 0 ? after :', by: 'true ? after :' },
     history: 'a write beside rot does not hide it',
     check: 'wrong read',
   },
   {
     bug: 'a crash discards the checksums of a server',
-    patch: { text: 'isOpen && (stored.isCopy ||', by: 'isOpen && (true ||' },
+    patch: { text: 'isOpen && isWrittenLater(leg,', by: 'isOpen || isWrittenLater(leg,' },
     history: 'a server that was killed serves no rot',
     check: 'wrong read',
   },
