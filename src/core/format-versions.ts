@@ -20,6 +20,7 @@ export const FORMATS = {
   /** In the header of the file. */
   checksums: { schema: 'mirrorctl.sums/2' },
   legChecksums: { schema: 'mirrorctl.leg-sums/2' },
+  checksumCopy: { schema: 'mirrorctl.sums-copy/1' },
   changes: { schema: 'mirrorctl.changes/2' },
   /** In a header extension of each qcow2 file. */
   backup: { schema: 'mirrorctl.backup/3' },

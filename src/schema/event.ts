@@ -121,6 +121,8 @@ export const EVENT_NAMES = [
   /** The checksums could not be written. Until they can be, no region is cleared in the log. */
   'checksums-failed',
   'checksums-written',
+  /** The copy of the checksums on a leg could not be written. The mirror is not affected. */
+  'checksum-copy-failed',
   /** The state directory is nearly full, so the mirror goes on without checksums. */
   'checksums-lost',
   /** Nothing emits it, but stored events and the settings of hooks may have it. */

@@ -1,6 +1,7 @@
 /** What the server of a leg says of its checksums, in its report and in the status of its mirror. */
-import { count, nullable, object, text, type ValueOf } from '../core/json-reader.ts';
+import { count, nullable, object, optional, text, type ValueOf } from '../core/json-reader.ts';
 import { BLOCK_BYTES_MAX } from '../core/units.ts';
+import { checksumCopy } from './sums-copy.ts';
 
 export const legSums = object({
   /** The bytes of the mirror that have a checksum on this leg. */
@@ -9,6 +10,8 @@ export const legSums = object({
   since: text,
   /** Why the server cannot store them; null: it can. */
   problem: nullable(text),
+  /** Their copy on the leg. Absent: the server is of an earlier release. */
+  copy: optional(checksumCopy),
 });
 export type LegSums = ValueOf<typeof legSums>;
 

@@ -51,7 +51,7 @@ const reader = object(
     sizeBytes: count,
     /** The end of the disk is not served, so that there is a place for the label. */
     reservesLabel: flag,
-    /** The stamps of an enlarged disk before and after the server moved its label. */
+    /** The stamps of a disk before and after the server moved its label, or copied the checksums to it. */
     labelMove: optional(object({ from: nullable(text), to: nullable(text) })),
     /** Names the leg and activation of the last label that a mirror has sent, if there was no place for it. */
     sentLabel: optional(text),

@@ -9,6 +9,7 @@ import type { LegDiagnosis } from '../schema/status/diagnosis.ts';
 import type { LegStatus, LogStatus, MirrorStatus } from '../schema/status/mirror-status.ts';
 import { LOG_STATE_OF_LETTER, NO_RECOVERY } from '../schema/status/mirror-status.ts';
 import { describeTrouble, type Incident } from '../schema/trouble-record.ts';
+import { surviveSystemDisk } from './checksum-copies.ts';
 import { type Diagnosis, diagnose } from './diagnose.ts';
 import { gradedIn } from './graded-blocks.ts';
 import type { EngineSnapshot, Observation, ObservedLeg } from './observation.ts';
@@ -22,6 +23,7 @@ export function buildStatus(seen: Observation): MirrorStatus {
   const diagnosis = diagnose(seen);
   const { verdict, attention, advice } = present(seen, diagnosis);
   const unknown = keysOf(findSilentSources(seen));
+  const legs = legsOf(seen, diagnosis);
   return {
     name: definition.name,
     active: seen.active,
@@ -37,7 +39,7 @@ export function buildStatus(seen: Observation): MirrorStatus {
     dirtyRegions: seen.dirtyRegions,
     recoveringRegions: seen.recoveringRegions,
     ...regionsKnownTo(engine),
-    legs: legsOf(seen, diagnosis),
+    legs,
     spares: seen.spares,
     takeover: seen.takeover,
     log: logOf(seen),
@@ -52,6 +54,7 @@ export function buildStatus(seen: Observation): MirrorStatus {
     uncomparedRegions: countUncompared(seen.check),
     ...badBytesOf(seen, engine),
     checksums: seen.checksums,
+    checksumsSurviveSystemDisk: surviveSystemDisk(legs, seen.checksums !== null),
     healedRanges: engine?.damage.healedRanges ?? [],
     exports: seen.exports,
     clients: unknown.includes('clients') ? null : (engine?.clients ?? []),
@@ -112,12 +115,14 @@ function isJoining(seen: Observation, leg: number): boolean {
   return onceComplete?.includes(leg) === false || unfilled?.includes(leg) === true;
 }
 
+const copyOf = ({ sums, checksumCopy }: ObservedLeg, hasSums: boolean): LegStatus['checksumCopy'] =>
+  sums?.copy ?? (hasSums ? checksumCopy : undefined);
+
 function legsOf(seen: Observation, diagnosis: Diagnosis): LegStatus[] {
   const { definition, legs, primary, checksums, earlierErrors, disks } = seen;
   return definition.legs.map(({ path, offsetBytes }, index) => {
-    const { state, letter, readings, cause, usesOld, connection, sums } = legs[
-      index
-    ] as ObservedLeg;
+    const observed = legs[index] as ObservedLeg;
+    const { state, letter, readings, cause, usesOld, connection, sums } = observed;
     const place = { index, path, offsetBytes, primary: index === primary };
     const earlier = checksums === null && sums === undefined ? 0 : (earlierErrors.get(path) ?? 0);
     const counted = readings.checksumErrors ?? (sums && connection ? 0 : null);
@@ -135,6 +140,7 @@ function legsOf(seen: Observation, diagnosis: Diagnosis): LegStatus[] {
       usesOld,
       connection,
       sums,
+      checksumCopy: copyOf(observed, checksums !== null),
     };
   });
 }

@@ -185,6 +185,8 @@ export interface StoreStatus {
   readonly stateError: MirrorError | null;
   /** Why a mirror that should have checksums has none. */
   readonly sumsError?: MirrorError | null;
+  /** By leg; undefined for a remote one. */
+  readonly checksumCopies?: readonly LegStatus['checksumCopy'][];
   /** Why a mirror that should have backups has no eras. */
   readonly changesError?: MirrorError | null;
   /** Those of the state file. Absent: the store has its own advice for a lost primary. */
@@ -310,7 +312,7 @@ export interface LegProblem {
 
 export interface ObservedLeg
   extends Pick<LegStatus, 'state' | 'letter' | 'cause' | 'usesOld' | 'connection'>,
-    Partial<Pick<LegStatus, 'sums'>> {
+    Partial<Pick<LegStatus, 'sums' | 'checksumCopy'>> {
   /** The code of `cause`. */
   readonly fault: LegProblem['kind'] | null;
   readonly readings: LegReadings;

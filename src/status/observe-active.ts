@@ -179,6 +179,7 @@ function observeLegs(
       usesOld: problem?.usesOld === true && leg?.isOffline === false,
       connection: leg?.connection ?? null,
       sums: leg?.connection?.connected ? legSums?.[index] : undefined,
+      checksumCopy: store.checksumCopies?.[index],
     };
   });
 }

@@ -10,6 +10,7 @@ import type { BackupFailure } from '../schema/backup-record.ts';
 import { shortNameOf } from '../schema/leg-names.ts';
 import { hasLapsed } from '../schema/leg-sums.ts';
 import { isUnknown, type MirrorStatus, type Obstacle } from '../schema/status/mirror-status.ts';
+import { findFlawOfCopies } from './checksum-copies.ts';
 
 export interface Protection {
   readonly name: 'checksums' | 'alerts' | 'backups';
@@ -40,7 +41,7 @@ const obstacleTo = (name: Obstacle['protection'], { obstacles }: MirrorStatus): 
 
 function checksumsOf(status: MirrorStatus): Protection {
   const name = 'checksums';
-  const ofLegs = findFlawOfLegs(status);
+  const ofLegs = firstOf([findFlawOfLegs(status), findFlawOfCopies(status)]);
   if (status.checksums === null) {
     const areOfLegs = status.log.type === 'etcd' && status.legs.some(({ sums }) => sums);
     if (areOfLegs) return { name, state: 'on', flaw: ofLegs };

@@ -42,6 +42,7 @@ import {
 import { formatSpare, formatTakeover } from '../../schema/status/spare-status.ts';
 import type { Verdict } from '../../schema/status/verdict.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
+import { describeCopies } from '../../status/checksum-copies.ts';
 import {
   formatFaultState,
   localTimeOf,
@@ -113,6 +114,7 @@ export function formatStatus(status: ObservedStatus): string[] {
       ? unknownLines(status, 'checksums', 'sums')
       : [labelled('sums', formatChecksums(status.checksums, status))]),
     ...legSumsLines(status),
+    ...describeCopies(status).map((line) => labelled('sums', printable(line))),
     ...bottleneckLines(status),
     ...legLines(status),
     ...diskLines(status),

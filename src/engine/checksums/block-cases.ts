@@ -135,13 +135,17 @@ function byVerdicts(block: SurveyedBlock, evidence: Evidence): SurveyedBlock {
     if (intersection(legs, passed) !== NO_LEGS) return NEWEST;
     return intersection(legs, among(['older'])) === NO_LEGS ? NO_CANDIDATE : NEWEST + 1;
   };
+  // What one server proves corrupt is no better on a leg whose server cannot tell.
+  const disproved = block.versions
+    .filter(({ legs }) => intersection(legs, among(['corrupt'])) !== NO_LEGS)
+    .map(({ legs }) => intersection(legs, among(['corrupt', 'undecided'])));
   return {
     ...block,
     versions: block.versions.map((version) => ({ ...version, age: ageOf(version.legs) })),
     hasSum: true,
     isUndecided: among(['older', 'undecided']) !== NO_LEGS,
     isIncomplete: true,
-    corrupt: union(block.corrupt, among(['corrupt'])),
+    corrupt: disproved.reduce(union, union(block.corrupt, among(['corrupt']))),
   };
 }
 

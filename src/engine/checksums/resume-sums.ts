@@ -58,6 +58,9 @@ export interface Doubt {
 
 export const NO_DOUBT: Doubt = { undecided: NO_BYTES, isIncomplete: false };
 
+/** The `activation` in the header of a table that a new mirror has got from copies of another mirror's legs. */
+export const OF_IMPORT = 'import';
+
 export interface ResumedSums {
   readonly table: StoredTable;
   readonly doubt: Doubt;
@@ -88,7 +91,8 @@ export function resumeSums(
 ): ResumedSums | string {
   const { definition, stateFile, found } = facts;
   if (stored.header.uuid !== definition.uuid) return 'they belong to another mirror';
-  if (stateFile === null && definition.hasRun !== true) return 'the mirror has not run yet';
+  const isNew = stateFile === null && definition.hasRun !== true;
+  if (isNew && stored.header.activation !== OF_IMPORT) return 'the mirror has not run yet';
   const age = findAge(stored, facts, plan);
   if (age !== null && found.every((leg) => leg?.isEmpty)) return 'the legs are empty';
   const { table, doubt } = replayCrash(stored, facts, plan);
@@ -131,6 +135,8 @@ function replayCrash(stored: StoredSums, facts: FoundFacts, plan: SumsPlan): Res
 /** Null: the table is current. */
 function findAge({ header, isCopy }: StoredSums, facts: FoundFacts, plan: SumsPlan): Age | null {
   const { definition, stateFile, source } = facts;
+  if (header.activation === OF_IMPORT && source === null)
+    return { reason: 'they are those of the original legs', isOutdated: false };
   if (stateFile === null || !isOfLastActivation(header, stateFile))
     return { reason: 'the mirror was used without them', isOutdated: true };
   if (source !== null) return findAgeOfSource(source, stateFile, facts, plan);

@@ -6,7 +6,7 @@ import {
   endOf,
   overlaps,
 } from '../../core/byte-ranges.ts';
-import { UNKNOWN_SUM } from '../../core/sums.ts';
+import { marksDamage, type Sum, UNKNOWN_SUM } from '../../core/sums.ts';
 import { JournalRing, type StoredJournal } from './journal/journal-ring.ts';
 import { rangesOfZones, setZones } from './journal/open-zones.ts';
 import { chooseJournalBytes, emptyJournal, replayJournal } from './journal/replay.ts';
@@ -24,6 +24,10 @@ import {
 const COUNTED_PAGES_MAX = 1024;
 
 const READ_AHEAD_BYTES = 4 * 1024 * 1024;
+
+type SumChange = (sum: Sum) => Sum;
+
+const unmarked: SumChange = (sum) => (marksDamage(sum) ? UNKNOWN_SUM : sum);
 
 export class StoredTable {
   readonly content: SumContent;
@@ -127,9 +131,9 @@ export class StoredTable {
 
   /**
    * A table for this size, in which the zones of `open` are open, too. It keeps the sums of the blocks that
-   * are whole with both sizes. Its journal gets another place.
+   * are whole with both sizes. Its journal gets another place, and `change` is applied to its sums.
    */
-  rewritten(sizeBytes: number, open: ByteRanges = []): StoredTable {
+  rewritten(sizeBytes: number, open: ByteRanges = [], change?: SumChange): StoredTable {
     const { layout, directory } = this.content;
     const isMerged = resizedLayout(layout, sizeBytes).pageBytes !== layout.pageBytes;
     const read = isMerged ? readingAhead(this.#read) : this.#read;
@@ -140,21 +144,35 @@ export class StoredTable {
     const ring = new JournalRing(emptyJournal(place), next.layout, next.hash);
     const commonBytes = Math.min(sizeBytes, layout.sizeBytes);
     const round = sizeBytes === layout.sizeBytes ? Math.ceil : Math.floor;
-    this.#copyRecords(ring, next.layout, round(commonBytes / layout.blockBytes));
+    this.#copyRecords(ring, next.layout, round(commonBytes / layout.blockBytes), change);
     setZones(next.layout, ring.zones, [...this.openRanges, ...open]);
     const table = StoredTable.#withRing(next, ring, next.withChangedPages(this.#read));
     table.#coversOldRing = overlaps([directoryRange(next.layout)], this.place);
     return table;
   }
 
+  /** For the table of one leg that is to count for others: its marks of damage say nothing about them. */
+  withoutMarks(): StoredTable {
+    const { layout, directory } = this.content;
+    for (let page = 0; page < pageCountOf(layout); page += 1) {
+      const base = directory.isStored(page) ? this.content.readBase(page, this.#read) : null;
+      if (base?.some(marksDamage)) directory.replacePage(page, base.map(unmarked));
+    }
+    return this.rewritten(layout.sizeBytes, [], unmarked);
+  }
+
   /** Leaves out the blocks from `blocksEnd` on. */
-  #copyRecords(to: JournalRing, next: SumLayout, blocksEnd: number): void {
+  #copyRecords(to: JournalRing, next: SumLayout, blocksEnd: number, change?: SumChange): void {
     const { ring, layout } = this.content;
     const pageBlocks = layout.pageBytes / layout.blockBytes;
     const merged = next.pageBytes / layout.pageBytes;
     let wasUnflushed = true;
     ring.forEachRecord(0, Infinity, (record) => {
-      const { page, first, sums } = record;
+      const { page, first } = record;
+      const sums =
+        change && typeof record.sums !== 'number'
+          ? Int32Array.from(record.sums, change)
+          : record.sums;
       const count = Math.min(record.count, blocksEnd - page * pageBlocks - first);
       const isUnflushed = ring.isUnflushed(record);
       if (wasUnflushed && !isUnflushed) to.keepCandidates();

@@ -10,12 +10,28 @@
  */
 
 import fs from 'node:fs';
-import { type ByteRange, between, type DeviceExtent } from '../../core/byte-ranges.ts';
+import {
+  type ByteRange,
+  between,
+  type DeviceExtent,
+  endOf,
+  joinRanges,
+} from '../../core/byte-ranges.ts';
+import { tryOrNull } from '../../core/errors.ts';
 import { announceLabel } from '../open/notify-udev.ts';
 import { type FlushedDevice, flushAside } from '../open/side-flush.ts';
 import { EOPNOTSUPP, pageAlignedBuffer, withErrno } from '../syscalls/file-calls.ts';
 import { libc } from '../syscalls/libc.ts';
 import { hasPartitions } from './boot-sector.ts';
+import {
+  claimAt,
+  copyFileOf,
+  copyPosition,
+  earliestLabelBehind,
+  eraseCopyAt,
+  type RoomAfterErasure,
+  removeCopyFile,
+} from './copy-room.ts';
 import {
   backingFileOf,
   blockNumberIn,
@@ -126,7 +142,7 @@ async function storeLabel(range: LegRange, label: string, signal?: AbortSignal):
 /**
  * Prepares the leg for a mirror of `nextBytes`; durable when it resolves. A label on a disk moves out
  * of the mirror, or is erased if the mirror fills the disk. A label that a client wrote to a part that
- * is given up does not become that of the leg.
+ * is given up does not become that of the leg. A copy of the checksums in the way is erased.
  */
 export async function fitLabel(
   range: LegRange,
@@ -135,10 +151,14 @@ export async function fitLabel(
 ): Promise<void> {
   const place = placeOf(range);
   if (place === null || !('fd' in place)) return;
-  await runInPool(place, (disk) => fitDiskLabel(disk, nextBytes), signal);
+  function* fit(disk: LabelledDisk): LabelSteps<void> {
+    yield* eraseDiskCopy(disk, 'given up', nextBytes);
+    yield* fitDiskLabel(disk, nextBytes);
+  }
+  await runInPool(place, fit, signal);
 }
 
-/** Like `fitLabel`, but blocks. For a leg that is not served yet. */
+/** Like `fitLabel`, but blocks, and keeps the copy. For a leg that is not served yet. */
 export function fitLabelSync(range: LegRange, nextBytes: number): void {
   const place = placeOf(range);
   if (place !== null && 'fd' in place) runBlocking(place, fitDiskLabel(place, nextBytes));
@@ -189,12 +209,72 @@ export function labelPosition(sizeBytes: number): number {
   return sizeBytes - (sizeBytes % LABEL_BYTES) - LABEL_BYTES;
 }
 
-/** Removes the label, if there is one. */
+/** Where a new label would be on a disk; null if the leg keeps its label elsewhere. Reads nothing. */
+export function findLabelPlace(range: LegRange): number | null {
+  const place = placeOf(range);
+  return place !== null && 'fd' in place ? place.last : null;
+}
+
+/** See copy-room.ts. A copy is of no use without the `label`, which says whose it is. */
+export type CopyRoom = { readonly label: string } & (
+  | { readonly file: string; readonly image: string }
+  | ByteRange
+);
+
+export const NO_LABEL = 'it has no label';
+export const DISK_FILLED = 'the mirror fills its disk';
+
+/** Returns the reason if the leg has none. A room on a disk may still hold other data. */
+export function* findCopyRoom(range: LegRange): LabelSteps<CopyRoom | string> {
+  const place = placeOf(range);
+  if (place === null) return 'it is only a part of its disk';
+  if (!('fd' in place)) {
+    const [label, beside] = [readLabel(range), besideImage(range, place.file)];
+    if (label === null) return NO_LABEL;
+    return beside === null ? 'its image was deleted' : { label, ...beside };
+  }
+  const label = yield* findDiskLabel(place);
+  if (label === null) return NO_LABEL;
+  const room = between(copyPosition(label.position), label.position);
+  const isFilled = room.offset < range.lengthBytes || room.length === 0;
+  return isFilled ? DISK_FILLED : { label: label.text, ...room };
+}
+
+function besideImage({ identity, offsetBytes }: LegRange, link: string) {
+  const image = tryOrNull(() => fs.realpathSync.native(link));
+  if (image === null) return null;
+  return { image, file: copyFileOf(image, identity.storageOffset + offsetBytes) };
+}
+
+/** Removes the leg's copy of the checksums, if there is one. */
+export async function eraseCopy(range: LegRange, room: RoomAfterErasure = 'kept'): Promise<void> {
+  const place = placeOf(range);
+  if (place !== null && 'fd' in place)
+    return await runInPool(place, (disk) => eraseDiskCopy(disk, room));
+  const beside = place && besideImage(range, place.file);
+  if (beside !== null) removeCopyFile(beside.file);
+}
+
+/** Only one that begins before the byte `end`. */
+function* eraseDiskCopy(
+  disk: LabelledDisk,
+  room: RoomAfterErasure,
+  end = Infinity,
+): LabelSteps<void> {
+  const position = copyPosition((yield* findDiskLabel(disk))?.position ?? 0);
+  if (position > 0 && position >= disk.lengthBytes && position < end)
+    yield* eraseCopyAt(position, room);
+}
+
+/** Removes the label and the copy of the checksums, if there are any. */
 export async function eraseLabel(range: LegRange): Promise<void> {
   const place = placeOf(range);
   if (place === null) await writeToSlot(range, '');
   else if ('fd' in place) await runInPool(place, eraseDiskLabels);
-  else if (readLabel(range) !== null) libc().removexattr(place.file, place.attribute);
+  else if (readLabel(range) !== null) {
+    libc().removexattr(place.file, place.attribute);
+    await eraseCopy(range);
+  }
   announceLabel(range.identity, false);
 }
 
@@ -282,7 +362,11 @@ function* writeDiskLabel(disk: LabelledDisk, text: string): LabelSteps<boolean> 
   if (Buffer.byteLength(text) >= TRAILER_AT) return false;
   if (before === null && !(yield* isFree(disk))) return false;
   const position = before === null || (yield* isZero(disk.last)) ? disk.last : before.position;
-  yield { kind: 'writeDurably', blocks: [blockOf(disk, { position, text })] };
+  const roomAt = copyPosition(position);
+  // What the owner has given up for the label includes the room before it.
+  const claims = roomAt >= disk.lengthBytes && roomAt < position && before === null;
+  const claim = claims && (yield* isGivenUp(disk)) ? [claimAt(roomAt)] : [];
+  yield { kind: 'writeDurably', blocks: [...claim, blockOf(disk, { position, text })] };
   if (before !== null && before.position !== position) {
     // Read again: during a long flush, the mirror may have grown over it.
     const old = yield* labelsIn(disk, { offset: before.position, length: LABEL_BYTES });
@@ -293,6 +377,7 @@ function* writeDiskLabel(disk: LabelledDisk, text: string): LabelSteps<boolean> 
 
 /** Erases the label, and copies of it that an interrupted move has left. */
 function* eraseDiskLabels(disk: LabelledDisk): LabelSteps<void> {
+  yield* eraseDiskCopy(disk, 'kept');
   yield { kind: 'write', blocks: (yield* labelsOn(disk)).map(zeroesOver) };
 }
 
@@ -344,8 +429,8 @@ const POWERS_OF_TWO = Array.from({ length: 24 }, (_, exponent) => MIB * 2 ** exp
 const END_BYTES = 32 * 1024;
 
 /**
- * Where the disk may have ended, in descending order: close to the mirror, as after `create` without
- * `--size`, or at one of the next round sizes. Reading all of a large disk would take hours.
+ * Where the disk may have ended, in descending order: close to the mirror or to the room for the
+ * checksums behind it, as after `create` without `--size`, or at one of the next round sizes. Reading all of a large disk would take hours.
  */
 function earlierEnds({ lengthBytes, last }: LabelledDisk): ByteRange[] {
   const first = Math.ceil(lengthBytes / LABEL_BYTES) * LABEL_BYTES;
@@ -353,10 +438,16 @@ function earlierEnds({ lengthBytes, last }: LabelledDisk): ByteRange[] {
   const following = (unit: number) =>
     Array.from({ length: SIZES_PER_UNIT }, (_, n) => (Math.floor(near / unit) + 1 + n) * unit);
   const sizes = lengthBytes === 0 ? POWERS_OF_TWO : SIZE_UNITS.flatMap(following);
-  const ranges = [...new Set(sizes)]
-    .sort((one, other) => other - one)
-    .map((size) => between(Math.max(near, size - END_BYTES), Math.min(last, size)));
-  return [...ranges, between(first, near)].filter(({ length }) => length > 0);
+  const behindRoom = lengthBytes === 0 ? -NEAR_BYTES : earliestLabelBehind(lengthBytes);
+  const further = joinRanges(
+    [
+      { offset: behindRoom, length: NEAR_BYTES },
+      ...sizes.map((size) => between(size - END_BYTES, size)),
+    ]
+      .map((one) => between(Math.max(near, one.offset), Math.min(last, endOf(one))))
+      .filter(({ length }) => length > 0),
+  );
+  return [...further.toReversed(), between(first, near)].filter(({ length }) => length > 0);
 }
 
 function* labelsIn(disk: LabelledDisk, { offset, length }: ByteRange): LabelSteps<DiskLabel[]> {
@@ -402,10 +493,13 @@ function zeroesOver({ position }: DiskLabel): WrittenBlock {
 /** A partition table may describe what follows the mirror, so the space is not free then. */
 function* isFree(disk: LabelledDisk): LabelSteps<boolean> {
   if (disk.last < disk.lengthBytes) return false;
-  // The owner has only been asked about a disk that begins with data.
-  if (disk.ownsEnd && !(yield* isZero(0, SIGNATURE_BYTES))) return true;
-  if (yield* hasWipedTable(disk)) return true;
+  if ((yield* isGivenUp(disk)) || (yield* hasWipedTable(disk))) return true;
   return !hasPartitions(yield* readAt(0, LABEL_BYTES)) && (yield* hasVacantEnd(disk));
+}
+
+/** The owner has only been asked about a disk that begins with data. */
+function* isGivenUp(disk: LabelledDisk): LabelSteps<boolean> {
+  return disk.ownsEnd === true && !(yield* isZero(0, SIGNATURE_BYTES));
 }
 
 /** The last block has zeroes, or the label of a whole disk that has since been partitioned. */

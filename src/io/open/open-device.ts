@@ -106,6 +106,8 @@ export interface OpenDevice {
   readonly space?: DeviceSpace | undefined;
   /** Of a remote leg: the disk that its server has reported. */
   readonly servedDisk?: DiskName | undefined;
+  /** Of a remote leg: see `LegReport.copyPosition`. */
+  readonly servedCopyPosition?: number | undefined;
   readonly sideFlushes: SideFlushes;
   readonly diskLock: DiskLock;
 }

@@ -166,6 +166,13 @@ export function usedRanges({ legs, log, sizeBytes }: Devices): UsedRange[] {
   ];
 }
 
+/** True if a leg, a spare or a log has a byte of this disk from `offsetBytes` on. */
+export function isUsedFrom(paths: StatePaths, disk: string, offsetBytes: number): boolean {
+  const rest = { role: 'leg', path: disk, offsetBytes, lengthBytes: Infinity } as const;
+  // Other paths lead to files, whose file system may hang.
+  return rangesInUse(paths).some((one) => one.path.startsWith('/dev/') && overlaps(rest, one));
+}
+
 /** True if the ranges share a byte, also under different paths. */
 export function overlaps(one: UsedRange, other: UsedRange): boolean {
   if (one.path === other.path && !bytesOverlap(one, other)) return false;

@@ -131,6 +131,8 @@ const legReport = object({
   readError: nullable(text),
   /** Absent: it keeps no checksums. */
   sums: optional(legSums),
+  /** On a disk, a mirror that ends here or earlier leaves room for the copy of the checksums. */
+  copyPosition: optional(count),
 });
 export type LegReport = ValueOf<typeof legReport>;
 

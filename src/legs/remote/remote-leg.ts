@@ -177,6 +177,7 @@ export interface Admission
   /** Absent: the server does not report it. */
   readonly sectorBytes?: number | undefined;
   readonly servedDisk?: DiskName | undefined;
+  readonly servedCopyPosition?: number | undefined;
 }
 
 /**
@@ -200,6 +201,7 @@ export async function askForAdmission(request: DeviceRequest): Promise<Admission
     sizeBytes,
     sectorBytes: report?.sectorBytes,
     servedDisk: report?.disk ?? undefined,
+    servedCopyPosition: report?.copyPosition,
     owner: report === null ? null : OWNER,
     medium: report?.found.identity ?? null,
     wasWritten: report !== null && isWrittenByOthers(report.found),
@@ -219,8 +221,16 @@ function drainingError({ path }: DeviceRequest): MirrorError {
 }
 
 export function remoteDevice(uri: string, admission: Admission): OpenDevice {
-  const { sizeBytes, sectorBytes = SECTOR_BYTES, servedDisk, ...names } = admission;
+  const { sizeBytes, sectorBytes = SECTOR_BYTES, ...rest } = admission;
+  const { servedDisk, servedCopyPosition, ...names } = rest;
   const sizes = { sizeBytes: byteCount(sizeBytes), blockBytes: byteCount(sectorBytes) };
   const identity = { ...remoteIdentity(uri), ...names };
-  return { ...missingDevice(uri), kind: 'remote', ...sizes, identity, servedDisk };
+  return {
+    ...missingDevice(uri),
+    kind: 'remote',
+    ...sizes,
+    identity,
+    servedDisk,
+    servedCopyPosition,
+  };
 }

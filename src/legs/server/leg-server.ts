@@ -63,7 +63,9 @@ import { isPartial } from '../../schema/partial-leg.ts';
 import { flushedHead, hasFlag, withFlag, withHead } from '../../schema/stamp-notes.ts';
 import type { ServedFacts, ServedIdentity } from '../../schema/status/served-leg-status.ts';
 import { readServedLeg, type ServedLeg, writeServedLeg } from '../../state-dir/served-leg-file.ts';
+import { sumsPath } from '../../state-dir/sums-place.ts';
 import { type DataPath, openDataPath } from '../data-path.ts';
+import { isUsedFrom } from '../identity/legs-in-use.ts';
 import { LocalLeg, recognizeDevice, recognizeWithHead } from '../local-leg.ts';
 import type { LegReport } from '../remote/ask-server.ts';
 import { LegExports } from './admit-clients.ts';
@@ -75,9 +77,11 @@ import { LegGuard, type SeenLog } from './run-node-fencing.ts';
 import { type DiskReturn, type KnownLabels, ServedDisk } from './served-disk.ts';
 import { keyOf, ServedLegWatch } from './served-leg-watch.ts';
 import { OTHER_PROGRAM } from './served-records.ts';
+import { ServedCopy } from './sums/served-copy.ts';
 import { ServedSums, type ServedSumsOptions } from './sums/served-sums.ts';
 import type { SealedLeg } from './sums/stored-leg-sums.ts';
 import { SummedBackend } from './sums/summed-backend.ts';
+import type { SummedWrites } from './sums/summed-writes.ts';
 import { sumsExport } from './sums/sums-export.ts';
 import { WatchedBackend } from './watched-backend.ts';
 
@@ -115,6 +119,7 @@ export class LegServer {
   readonly #ends: LegEnds;
   readonly #data: DataExport;
   readonly #sums: ServedSums;
+  readonly #copy: ServedCopy;
   readonly #exports: LegExports;
   readonly #listener: NbdListener;
   readonly #guard: LegGuard | null;
@@ -124,6 +129,8 @@ export class LegServer {
   #state: ServedLeg;
   #hasLabelFailed = false;
   #isDrained = false;
+  /** What is reported while the copy of the checksums is written to a disk. */
+  #heldStamp: { readonly stamp: string | null } | null = null;
   /** A node that was refused asks again each second, and reading the content takes long. */
   #stranger: { readonly life: string; readonly kind: 'blank' | 'foreign' } | null = null;
   /** By this its disk is found when it returns. */
@@ -139,7 +146,7 @@ export class LegServer {
     const place = { role: 'leg', path, offsetBytes: byteCount(0), lengthBytes: sizeBytes } as const;
     const [device] = openDevices([{ ...place, access: 'write' }]) as [OpenDevice];
     this.#device = device;
-    const before = readServedLeg(paths, name);
+    const [before, firstStamp] = [readServedLeg(paths, name), wholeStamp(device)];
     const next = nextState(before, bootId, device, sizeBytes);
     this.sizeBytes = next.sizeBytes;
     const isSameMedium =
@@ -158,8 +165,9 @@ export class LegServer {
     };
     this.#disk = device.isRemovable ? this.#followDisk(backend) : null;
     this.#backend = new WatchedBackend(this.#disk?.backend ?? backend);
-    const summed = new SummedBackend(this.#backend, this.#dataPath.payloadPool);
-    this.#sums = this.#startSums(summed);
+    this.#copy = this.#createCopy(() => summed.writes);
+    const summed: SummedBackend = new SummedBackend(this.#copy, this.#dataPath.payloadPool);
+    this.#sums = this.#startSums(summed, firstStamp);
     const data = new DataExport({
       ...{ name, sizeBytes: this.sizeBytes, ends: this.#ends },
       backend: summed,
@@ -184,8 +192,8 @@ export class LegServer {
     this.#watch = this.#startWatch();
     // The timers of a guard decide for how long nodes are served.
     this.#dataPath.restWhile(() => this.#guard === null && this.#idleness.isIdle);
-    this.#sums.run(this.#idleness).catch(this.#failure.reject);
-    this.#disk?.run(this.#idleness).catch(this.#failure.reject);
+    for (const part of [this.#sums, this.#copy, this.#disk])
+      part?.run(this.#idleness).catch(this.#failure.reject);
     if (options.etcd?.access.isOfCluster) void this.#lookAfter(options.etcd);
   }
 
@@ -205,7 +213,37 @@ export class LegServer {
     });
   }
 
-  #startSums(backend: SummedBackend): ServedSums {
+  #createCopy(writes: () => SummedWrites): ServedCopy {
+    const { paths, name, mirrorPaths } = this.#options;
+    return new ServedCopy(this.#backend, {
+      range: () => this.#range,
+      label: () =>
+        this.#disk?.isAway || this.#watch.otherUse?.isSure ? null : this.#labels.written,
+      writes,
+      file: () => sumsPath(paths, name),
+      isUsedFrom: (position) =>
+        !!mirrorPaths && isUsedFrom(mirrorPaths, this.#device.path, position),
+      hideFromStamp: (update) => this.#hideFromStamp(update),
+      warn: (text) => this.onProblem(text),
+    });
+  }
+
+  /** A mirror that has taken the stamp of the disk must not take the server's own writes for foreign ones. */
+  async #hideFromStamp(write: () => Promise<void>): Promise<void> {
+    const from = this.#reportedStamp(wholeStamp(this.#device));
+    this.#heldStamp = { stamp: from };
+    await write();
+    this.#heldStamp = null;
+    const to = wholeStamp(this.#device);
+    if (this.#reportedStamp(to) !== from) this.#record({ ...this.#state, labelMove: { from, to } });
+  }
+
+  #reportedStamp(stamp: string | null): string | null {
+    return this.#heldStamp === null ? reportedStamp(this.#state, stamp) : this.#heldStamp.stamp;
+  }
+
+  /** `firstStamp`: from before the label was moved. */
+  #startSums(backend: SummedBackend, firstStamp: string | null): ServedSums {
     const sums = new ServedSums(this.#options, this.sizeBytes, {
       backend,
       path: this.#dataPath,
@@ -213,7 +251,7 @@ export class LegServer {
       flush: () => this.#flushForSums(),
     });
     const leg = this.#findSealed();
-    sums.start({ ...leg, stamp: reportedStamp(this.#state, leg.stamp) });
+    sums.start({ ...leg, stamp: leg.label === null ? leg.stamp : firstStamp });
     sums.onProblem = (text) => this.onProblem(text);
     return sums;
   }
@@ -230,7 +268,10 @@ export class LegServer {
 
   #offerLabel(offered: LegLabel): void {
     this.#labels = { ...this.#labels, offered };
+    const hadSums = this.#sums.report !== undefined;
     this.#sums.noteLabel(offered, () => isHole(this.#device.fd, this.#range));
+    this.#copy.noteLabel(offered);
+    if (hadSums && this.#sums.report === undefined) void this.#copy.erase();
     this.onLabel();
   }
 
@@ -429,6 +470,7 @@ export class LegServer {
   async #finishSums(): Promise<void> {
     const maySeal = this.#isDrained && !this.#disk?.isAway && this.#sums.report !== undefined;
     const isFlushed = maySeal && (await within(LAST_FLUSH_MS_MAX, () => this.#flush()));
+    await this.#copy.finish(isFlushed === true);
     await this.#sums.finish(isFlushed ? this.#findSealed() : null);
   }
 
@@ -474,12 +516,12 @@ export class LegServer {
     await this.#drain();
     if (!this.#isDrained) return null;
     await lastLabel();
-    return (await this.#flush()) ? reportedStamp(this.#state, stampOf(this.#range)) : null;
+    return (await this.#flush()) ? this.#reportedStamp(stampOf(this.#range)) : null;
   }
 
   #examine(): FoundLeg {
     const found = recognizeDevice(this.#range);
-    const stamp = reportedStamp(this.#state, found.stamp);
+    const stamp = this.#reportedStamp(found.stamp);
     const identity = reportedIdentity(this.#state, found.identity);
     return { ...found, identity, stamp, isShort: this.#ends.isShort(legIndex(0)) };
   }
@@ -579,8 +621,13 @@ export class LegServer {
       content,
       labelObstacle: this.#findLabelObstacle(found.label),
       readError: owner === null ? findReadError(this.#range) : null,
-      sums: this.#sums.report,
+      ...this.#reportSums(),
     };
+  }
+
+  #reportSums(): Pick<LegReport, 'sums' | 'copyPosition'> {
+    const [{ report }, { status, position }] = [this.#sums, this.#copy];
+    return { sums: report && { ...report, copy: status }, copyPosition: position };
   }
 
   #findLabelObstacle(label: LegLabel | null): LegReport['labelObstacle'] {
@@ -711,8 +758,12 @@ function unlessFailing(examine: () => FoundLeg): FoundLeg {
 
 function stampOf(range: LegRange): string | null {
   const { stamp } = unlessFailing(() => recognizeDevice(range));
-  return stamp ?? legStamp(fs.fstatSync(range.fd, { bigint: true }));
+  return stamp ?? wholeStamp(range);
 }
+
+/** The stamp of the whole file or disk. Reads no data. */
+const wholeStamp = ({ fd }: Pick<LegRange, 'fd'>): string | null =>
+  legStamp(fs.fstatSync(fd, { bigint: true }));
 
 type ServedSize = Pick<ServedLeg, 'sizeBytes' | 'reservesLabel' | 'labelMove'>;
 
@@ -753,18 +804,17 @@ function fitToDevice(
   const hasLabel = () => known !== null && losesLabel(range, deviceBytes);
   const sizeBytes =
     wantedBytes ?? (reservesLabel || hasLabel() ? labelPosition(deviceBytes) : deviceBytes);
-  const stamp = () => legStamp(fs.fstatSync(device.fd, { bigint: true }));
-  const from = reportedStamp(known, stamp());
+  const from = reportedStamp(known, wholeStamp(device));
   if (sizeBytes !== known?.sizeBytes) {
     // On an unknown disk that is served whole, a label at the end may be data of a client.
     if (!losesLabel(range, sizeBytes)) fitLabelSync(range, sizeBytes);
     else if (known !== null) throw labelInTheWay(device, sizeBytes);
   }
-  const to = stamp();
+  const to = wholeStamp(device);
   return { sizeBytes, reservesLabel, labelMove: from === to ? undefined : { from, to } };
 }
 
-/** The stamp without the move of the label, as long as nothing else was written. */
+/** The stamp without the server's own writes, as long as nothing else was written. */
 function reportedStamp(state: ServedSize | null, stamp: string | null): string | null {
   return state?.labelMove?.to === stamp ? state.labelMove.from : stamp;
 }

@@ -5,8 +5,8 @@
  *   ├ table ┤├──────── partition 1 ────────┤├── partition 2 ──┤├ table ┤
  *            ├── the leg DISK@OFFSET ──┤   ▲ its room ends here
  *
- *   ├──────────── the leg DISK ────────────┤          ├ label ┤
- *                                                     ▲ its room ends here
+ *   ├──────────── the leg DISK ────────────┤   ├ copy of the checksums ┤├ label ┤
+ *                                              ▲ its room ends here, unless the owner wants more
  *
  * A leg without an offset has its whole disk, and a partition table there is data of the mirror.
  */
@@ -14,10 +14,15 @@
 import fs from 'node:fs';
 import { type ByteRange, between, endOf, overlaps } from '../../core/byte-ranges.ts';
 import { formatBytes } from '../../core/sizes.ts';
+import { copyPosition } from '../../io/identity/copy-room.ts';
 import { describeContent, isMdMember } from '../../io/identity/device-content.ts';
 import { blockDeviceSize } from '../../io/identity/disk.ts';
 import { readLabelSlot } from '../../io/identity/label-slot.ts';
-import { findLabelObstacle, labelPosition } from '../../io/identity/label-storage.ts';
+import {
+  findLabelObstacle,
+  findLabelPlace,
+  labelPosition,
+} from '../../io/identity/label-storage.ts';
 import { closeDevices, type OpenDevice } from '../../io/open/open-device.ts';
 import { peekDevice, staysSilent } from '../../io/open/probe-device.ts';
 import { formatPlace, type LegPlace } from '../../schema/definition.ts';
@@ -33,8 +38,10 @@ export interface LegRoom {
   readonly leg: LegPlace;
   /** To the end of its partition, file, disk or export, or to whatever else comes first. */
   readonly toEndBytes: number;
-  /** The same without the place of its label: what a mirror should take. */
+  /** The same without the place of its label. */
   readonly toLabelBytes: number;
+  /** The same without the room for the copy of the checksums: what a mirror should take. */
+  readonly toCopyBytes: number;
   /** How far its present data may reach: the last block counts unless it is empty or a label. */
   readonly toDataBytes: number;
   /** It is an image file, and nothing follows the leg there. */
@@ -56,10 +63,11 @@ export async function measureLeg(leg: LegPlace, usedBytes: number): Promise<LegR
     const next = Math.min(...others.map(({ offset }) => offset));
     const toEndBytes = Math.max(0, Math.min(device.sizeBytes, next) - offsetBytes);
     const toLabelBytes = Math.min(toEndBytes, endBeforeLabel(device, leg) - offsetBytes);
+    const toCopyBytes = Math.min(toLabelBytes, findCopyPosition(device, leg));
     const reserveBytes = heldLeg(device, { offsetBytes, lengthBytes: 0 }).labelReserve();
     const toDataBytes = Math.min(toEndBytes, device.sizeBytes - reserveBytes - offsetBytes);
     const isExtensible = device.kind === 'file' && others.length === 0;
-    return { leg, toEndBytes, toLabelBytes, toDataBytes, isExtensible };
+    return { leg, toEndBytes, toLabelBytes, toCopyBytes, toDataBytes, isExtensible };
   } finally {
     closeDevices(devices);
   }
@@ -70,6 +78,14 @@ function endBeforeLabel(device: OpenDevice, { offsetBytes }: LegPlace): number {
   if (kind === 'remote') return sizeBytes;
   const whole = { ...device, offsetBytes, lengthBytes: sizeBytes - offsetBytes };
   return findLabelObstacle(whole) === 'diskFull' ? labelPosition(sizeBytes) : sizeBytes;
+}
+
+/** Infinity if the leg keeps its copy of the checksums elsewhere, or can have none. */
+function findCopyPosition(device: OpenDevice, { offsetBytes }: LegPlace): number {
+  if (offsetBytes > 0) return Infinity;
+  if (device.kind === 'remote') return device.servedCopyPosition ?? Infinity;
+  const labelAt = findLabelPlace({ ...device, offsetBytes, lengthBytes: 0 });
+  return labelAt === null ? Infinity : copyPosition(labelAt);
 }
 
 /** Bytes of a disk that are not those of the leg. */

@@ -1,4 +1,4 @@
-/** Works out the size for `resize NAME max`: the largest one that all legs allow beside their labels. */
+/** Works out the size for `resize NAME max`: the largest one that all legs allow beside their labels and checksums. */
 
 import { command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
@@ -32,14 +32,14 @@ export async function findLargestSize(
   const [least] = rooms
     .filter(({ isExtensible }) => !(growsFiles && isExtensible))
     .toSorted((one, other) => Number(isLeaving(one)) - Number(isLeaving(other)))
-    .toSorted((one, other) => one.toLabelBytes - other.toLabelBytes);
+    .toSorted((one, other) => one.toCopyBytes - other.toCopyBytes);
   if (least === undefined) {
     const message = `all legs of ${name} are image files, so with --grow-legs it has no largest size`;
     const hint = [step('give a size: ', command`mirrorctl resize ${name} SIZE --grow-legs`)];
     throw new MirrorError('USAGE', message, { mirror: name }, hint);
   }
-  const { leg, toLabelBytes } = least;
-  const sizeBytes = Math.max(presentBytes, toLabelBytes - (toLabelBytes % sectorBytes));
+  const { leg, toCopyBytes } = least;
+  const sizeBytes = Math.max(presentBytes, toCopyBytes - (toCopyBytes % sectorBytes));
   if (sizeBytes > presentBytes && !isLeaving(least))
     await refuseDoubts(definition, sizeBytes, growsFiles);
   return { sizeBytes, smallest: leg };

@@ -1,5 +1,5 @@
 /**
- * Gives an imported mirror the checksums that the server of a newest leg has kept. So the machine that
+ * Gives an imported mirror the checksums that the server of a newest leg has kept, or a copy on a leg. So the machine that
  * takes over knows where that leg is damaged, and on the way back an older leg can supply these blocks.
  */
 
@@ -21,8 +21,10 @@ import {
   usedParts,
 } from '../../legs/server/sums/stored-leg-sums.ts';
 import { placesOfSums, pointToSums } from '../../legs/server/sums/sums-signpost.ts';
+import type { ChosenCopy } from '../../legs/sum-copies/choose-copy.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
+import type { StateFile } from '../../schema/recorded-state.ts';
 import { legSumsHeader } from '../../schema/sums-header.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { legPaths, type StatePaths } from '../../state-dir/paths.ts';
@@ -32,16 +34,51 @@ import { moveSideFile, readSidePart, writePart } from '../../state-dir/side-file
 import { readStateFile } from '../../state-dir/state-file.ts';
 import { areSumsElsewhere, sumsPath } from '../../state-dir/sums-place.ts';
 import { moveFile, removeQuietly, replaceFile } from '../../state-dir/write-file.ts';
+import { restoreSums } from '../../store/files/restore-sums.ts';
 import { storeAdopted } from '../../store/files/sums-file.ts';
 import { versioned } from '../../upgrade/versioned.ts';
 
 type TakenSums = Pick<FoundSums, 'table' | 'undecided'>;
 
-/** Call it after the import. False: there are none. */
-export async function adoptSums(
+/** Call it after the import. `hasPeers`: other legs are as new as this one. False: there are none. */
+export function adoptSums(
   paths: StatePaths,
   definition: MirrorDefinition,
   leg: Omit<SealedLeg, 'id'>,
+  hasPeers: boolean,
+): Promise<boolean> {
+  return whileImported(paths, definition, leg.label?.activation, async (stateFile) => {
+    if (stateFile === null) return false;
+    const file = sumsPath(paths, definition.name);
+    const found = isNbdUri(leg.path) ? await fetchSums(leg.path, file) : takeSums(paths, leg, file);
+    if (found === null) return false;
+    const doubt = { undecided: found.undecided, isIncomplete: true };
+    // The server of a remote leg goes on rejecting its corrupt blocks, which the peers may have right.
+    const table = hasPeers && isNbdUri(leg.path) ? found.table.withoutMarks() : found.table;
+    storeAdopted(paths, definition, stateFile, table, doubt);
+    return true;
+  });
+}
+
+/** The same for a copy on a leg. `activation`: that of the newest label. */
+export function adoptCopy(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  activation: string,
+  chosen: ChosenCopy,
+): Promise<boolean> {
+  return whileImported(paths, definition, activation, async (stateFile) => {
+    restoreSums(paths, definition, stateFile, chosen);
+    return true;
+  });
+}
+
+/** Calls `adopt` with the mirror locked. A new mirror has no state file. */
+async function whileImported(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  activation: string | undefined,
+  adopt: (stateFile: StateFile | null) => Promise<boolean>,
 ): Promise<boolean> {
   const { name } = definition;
   const lock = attempt(() => lockMirror(paths, name, 'change'));
@@ -49,17 +86,12 @@ export async function adoptSums(
   try {
     const stateFile = readStateFile(paths, definition);
     // A service may have activated the mirror since the import.
-    if (!stateFile.ok || !stateFile.value || stateFile.value.activation !== leg.label?.activation)
+    if (!stateFile.ok || (stateFile.value && stateFile.value.activation !== activation))
       return false;
     if (!wantsChecksums(paths, definition)) return false;
     // Throws if the disk of the file is missing, or a later version has written it.
     readSums(paths, name);
-    const file = sumsPath(paths, name);
-    const found = isNbdUri(leg.path) ? await fetchSums(leg.path, file) : takeSums(paths, leg, file);
-    if (found === null) return false;
-    const doubt = { undecided: found.undecided, isIncomplete: true };
-    storeAdopted(paths, definition, stateFile.value, found.table, doubt);
-    return true;
+    return await adopt(stateFile.value);
   } catch (error) {
     expected(error);
     return false;

@@ -1,6 +1,7 @@
 /**
  * Chooses the size of a new mirror for which none is given. The data of the source decides: no byte of
- * it is cut off. Within that limit, the smallest leg decides, and keeps room for its label.
+ * it is cut off. Within that limit, the smallest leg decides, and keeps room for its label and
+ * the copy of the checksums.
  */
 
 import { type Advice, command, retry, step } from '../../core/advice.ts';
@@ -40,7 +41,7 @@ export async function chooseSize(
   const rooms: LegRoom[] = [];
   // One at a time: without a length, legs on one disk would seem to overlap.
   for (const leg of existing) rooms.push(await measureLeg(leg, 0));
-  const limits = [data?.roomBytes ?? Infinity, ...rooms.map(({ toLabelBytes }) => toLabelBytes)];
+  const limits = [data?.roomBytes ?? Infinity, ...rooms.map(({ toCopyBytes }) => toCopyBytes)];
   if (data !== null) refuseUnknownEnd(source, data);
   const needed = wholeSectors(Math.min(data?.dataBytes ?? 0, data?.roomBytes ?? 0));
   const short = rooms.find(({ toEndBytes }) => toEndBytes < needed);

@@ -22,6 +22,7 @@ import { commandToRead } from '../../legs/leg-address.ts';
 import { returnsByItself } from '../../legs/open-legs.ts';
 import { findServedRecords } from '../../legs/server/served-records.ts';
 import { placeOfData } from '../../legs/sources/source-data.ts';
+import { type ChosenCopy, chooseCopy } from '../../legs/sum-copies/choose-copy.ts';
 import {
   formatPlace,
   isSameLeg,
@@ -40,6 +41,7 @@ import {
 } from '../../schema/partial-leg.ts';
 import {
   describeRestored,
+  mayHaveChecksums,
   mayHaveDamage,
   restoreProtections,
 } from '../../schema/settings/protections.ts';
@@ -52,8 +54,9 @@ import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { readSums } from '../../state-dir/read-sums.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { LACKS } from '../../status/leg-problem.ts';
+import { describeRestoredSums } from '../../store/files/restore-sums.ts';
 import { outdateSums } from '../../store/files/sums-file.ts';
-import { adoptSums } from './adopt-sums.ts';
+import { adoptCopy, adoptSums } from './adopt-sums.ts';
 import { withCarriedSettings } from './carry-settings.ts';
 import { type PlannedCreation, prepareCreation } from './create-mirror.ts';
 import { describeChecksums } from './describe-checksums.ts';
@@ -86,6 +89,8 @@ export interface PlannedImport extends PlannedCreation {
 
 const COMPARED =
   'the activation compares the newest legs; where they differ, they stay as they are';
+const HEALED =
+  'the activation compares the newest legs; where they differ and no checksum decides, they stay as they are';
 const COPIES =
   'the newest legs are not on their original files or disks, so this is a new mirror, with backups of its own';
 
@@ -120,6 +125,7 @@ export async function prepareImport(
       : await prepareUpdate(paths, stored, mirror, { ...imported, isFailover, isHandedBack });
   const { definition } = storage;
   const comparison = orderComparison(definition, null, wholeOf(definition));
+  const copy = chooseCopyOf(legs, current, source);
   const writeRecords = (): void => {
     // It is unknown what was written since these were.
     if (attempt(() => readSums(paths, name)).ok) outdateSums(paths, name);
@@ -136,29 +142,61 @@ export async function prepareImport(
     ),
     notes: [
       ...omission.notes,
-      ...(current.length > 1 ? [COMPARED] : []),
-      ...(isCopy ? [COPIES] : []),
+      ...describeStart(current, isCopy, copy),
       ...mirror.locked.map(describeLock),
       ...storage.notes,
       ...mirror.sumsWarnings,
     ],
     apply: async () => {
       await storage.apply(writeRecords);
-      await adoptFirstSums(paths, definition, current);
+      await adoptFirstSums(paths, definition, current, copy);
     },
   };
 }
 
+function describeStart(
+  current: readonly LabelledLeg[],
+  isCopy: boolean,
+  copy: ChosenCopy | null,
+): string[] {
+  const comparison = copy === null ? COMPARED : HEALED;
+  return [
+    ...(copy === null ? [] : [describeRestoredSums(copy)]),
+    ...(current.length > 1 ? [comparison] : []),
+    ...(isCopy ? [COPIES] : []),
+  ];
+}
+
+/** A server may have given its damage a sum, which would then speak against the other legs. */
+const trustsServers = (current: readonly LabelledLeg[]): boolean =>
+  current.length <= 1 || !current.some(({ label }) => mayHaveDamage(label.protections));
+
+function chooseCopyOf(
+  legs: readonly LabelledLeg[],
+  current: readonly LabelledLeg[],
+  { label }: LabelledLeg,
+): ChosenCopy | null {
+  if (!mayHaveChecksums(label)) return null;
+  const local = legs
+    .filter(({ leg }) => !isNbdUri(leg.path))
+    .map((one) => ({ ...one.leg, lengthBytes: label.sizeBytes, isCurrent: current.includes(one) }));
+  const newest = local.filter((leg) => leg.isCurrent);
+  const accepts = ({ header }: ChosenCopy['copy']) => !header.isOfServer || trustsServers(current);
+  return chooseCopy(local, newest, label.generation, accepts);
+}
+
+/** The table of a server is newer than a copy, unless that has all writes. */
 async function adoptFirstSums(
   paths: StatePaths,
   definition: MirrorDefinition,
   current: readonly LabelledLeg[],
+  copy: ChosenCopy | null,
 ): Promise<void> {
-  // A server may have given its damage a sum, which would then speak against the other legs.
-  if (current.length > 1 && current.some(({ label }) => mayHaveDamage(label.protections))) return;
-  for (const one of current.toSorted(byPrecedence)) {
-    if (await adoptSums(paths, definition, { ...one, ...one.leg })) return;
+  const sorted = current.toSorted(byPrecedence);
+  for (const one of trustsServers(current) && !copy?.isLatest ? sorted : []) {
+    if (await adoptSums(paths, definition, { ...one, ...one.leg }, current.length > 1)) return;
   }
+  if (copy !== null) await adoptCopy(paths, definition, sorted[0]?.label.activation ?? '', copy);
 }
 
 /** A new mirror has no state file that could say which legs are stale. */

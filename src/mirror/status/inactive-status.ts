@@ -16,6 +16,7 @@ import { isRecordedInSync, wholeOf } from '../../engine/changes/last-copy.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { canCreate } from '../../legs/check-new-legs.ts';
 import type { LegFault } from '../../legs/examine-legs.ts';
+import { describeCopy } from '../../legs/sum-copies/read-copy.ts';
 import { countMismatches, rangesOfRuns } from '../../schema/check-report.ts';
 import { NO_DAMAGE, stopsHealing } from '../../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
@@ -259,7 +260,9 @@ function observeLegs(
 > {
   const { definition, faults, changedLegs = [], withoutPrimary, primary, plan } = facts;
   const blank: readonly number[] = plan.ok ? plan.value.blank : [];
-  const legs = definition.legs.map(({ stage, offline }, leg): ObservedLeg => {
+  const lengthBytes = definition.sizeBytes;
+  const legs = definition.legs.map((place, leg): ObservedLeg => {
+    const { stage, offline } = place;
     // A leg without its data exists, but is no good copy.
     const fault =
       faults[leg] ??
@@ -271,6 +274,7 @@ function observeLegs(
       usesOld: false,
       connection: null,
       sums: facts.legSums?.[leg],
+      checksumCopy: faults[leg] === null ? describeCopy({ ...place, lengthBytes }) : undefined,
     };
   });
   const canServe = primary === null ? faults.includes(null) : faults[primary] === null;

@@ -7,6 +7,7 @@ import { expected, MirrorError } from '../../core/errors.ts';
 import { hasTooManyRegions, RegionGeometry } from '../../core/region-geometry.ts';
 import { BLOCK_BYTES_MAX, byteCount } from '../../core/units.ts';
 import { logImageBytes } from '../../engine/log/disk-format.ts';
+import { copyPosition } from '../../io/identity/copy-room.ts';
 import { deviceNumber, sizeInSysfs, statOf } from '../../io/identity/device-identity.ts';
 import { labelPosition } from '../../io/identity/label-storage.ts';
 import { pathAnswers } from '../../io/open/probe-device.ts';
@@ -49,7 +50,7 @@ async function findSize(paths: StatePaths, status: MirrorStatus): Promise<number
     ...legs.map((leg) => (leg.offsetBytes > 0 ? 0 : sizeOfDisk(leg.path))),
   );
   if (legs.every((leg) => Number.isFinite(sizeOfDisk(leg.path))) && wholeBytes > 0) {
-    const grownBytes = byteCount(labelPosition(wholeBytes));
+    const grownBytes = byteCount(copyPosition(labelPosition(wholeBytes)));
     return fitsLog({ ...definition, sizeBytes: grownBytes }) ? grownBytes : null;
   }
   const local = legs.filter(({ path }) => !isNbdUri(path));

@@ -24,6 +24,7 @@ import { checkStatus } from '../check-report.ts';
 import { doubtedBytes, type LegDamage, stopsHealing } from '../damage-record.ts';
 import { diskName } from '../health-record.ts';
 import { legSums } from '../leg-sums.ts';
+import { checksumCopy } from '../sums-copy.ts';
 import { throttle } from '../throttle.ts';
 import { incident } from '../trouble-record.ts';
 import { adviceSteps } from './advice-step.ts';
@@ -173,6 +174,8 @@ const legStatus = converted(
     connection: nullable(legConnection),
     /** The checksums that its server keeps. Absent: it has none, or does not answer. */
     sums: optional(legSums),
+    /** The copy of the checksums on the leg. Absent: there are no checksums, or the leg cannot be asked. */
+    checksumCopy: optional(checksumCopy),
   }),
   (leg, at) => {
     const isOffline = leg.letter === 'D' && OUT_OF_SERVICE.some((state) => state === leg.state);
@@ -381,6 +384,8 @@ export const mirrorStatus = object({
   interruptedRanges: byteRanges,
   /** Null: they are off. */
   checksums: nullable(checksumStatus),
+  /** True if a leg has them, apart from those of the last minutes. Absent: there are none, or that is unknown. */
+  checksumsSurviveSystemDisk: optional(flag),
   /** The latest regions in which blocks were healed, in this session. */
   healedRanges: byteRanges,
   /** NBD URIs. */

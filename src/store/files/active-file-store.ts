@@ -116,11 +116,13 @@ export class ActiveFileStore implements ActiveStore {
       for (const key of ['checksums', 'backups'] as const) {
         if (current[key] !== before[key]) await this.#changes.followSetting(key);
       }
+      if (before.checksums && !current.checksums) await this.#files.copies.erase();
       const labelled = protections;
       protections = findLabelled();
       if (protections !== labelled) await this.renewLabels();
     });
     host.serving.then(() => this.#beginSums()).catch(host.fail);
+    host.serving.then(() => this.#keepCopies()).catch(host.fail);
     host.serving.then(() => this.#returnLegs()).catch(host.fail);
     host.serving.then(() => this.#returnDisks()).catch(host.fail);
     host.serving.then(() => this.#followWrites()).catch(host.fail);
@@ -136,6 +138,11 @@ export class ActiveFileStore implements ActiveStore {
       if (sums.mayBegin(this.table.definition))
         await this.#changes.runAutomatic(() => this.#changes.reload());
     });
+  }
+
+  async #keepCopies(): Promise<void> {
+    if (!this.request.settings.current.checksums) await this.#files.copies.erase();
+    await this.#files.copies.run(this.#host);
   }
 
   /** Without it, state that was copied hours before a crash would pass for that of the crash. */
@@ -248,6 +255,7 @@ export class ActiveFileStore implements ActiveStore {
         isFormerCopy ? [leg] : [],
       ),
       sumsError: this.#files.sums.findProblem(),
+      checksumCopies: this.#files.copies.describe(),
       changesError: this.#files.changes.error,
     };
   }
@@ -311,6 +319,7 @@ export class ActiveFileStore implements ActiveStore {
 
   async release(): Promise<void> {
     this.#isStopping = true;
+    this.#files.copies.copier.stop();
     closeDevices(this.table.devices);
     this.#files.sums.release();
     this.#files.changes.release();

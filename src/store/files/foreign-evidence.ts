@@ -11,11 +11,11 @@ import type { ActivationPlan, PlanInput } from '../../engine/activation/activati
 import type { ResumedSums } from '../../engine/checksums/resume-sums.ts';
 import { compareStamps, type FoundLeg } from '../../engine/identity/judge-leg.ts';
 import { withReadOnly } from '../../io/open/read-only-file.ts';
+import { findFailingHead } from '../../legs/sum-copies/failing-head.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
 import { HEAD_PIECE_BYTES, HEAD_PIECES } from '../../schema/stamp-notes.ts';
-import { findFailingBlocks } from './rescued-legs.ts';
 import { isLogRestored } from './restored-log.ts';
 
 /** For a deactivation. `online`: the legs that respond. */
@@ -53,7 +53,7 @@ export function withoutListIfMounted(
   const present =
     plan.stateFile?.legs.filter((one, leg) => found[leg] && isCompleteHere(one)) ?? [];
   const isUnchanged = (leg: LegRecord): boolean =>
-    tryOrNull(() => findFailingBlocks(leg, sums))?.length === 0;
+    tryOrNull(() => findFailingHead(leg, sums.table))?.length === 0;
   return present.every(isUnchanged) ? plan : { ...plan, foreign: undefined };
 }
 

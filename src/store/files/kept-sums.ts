@@ -15,6 +15,7 @@ import { isOfFullDisk } from '../../state-dir/file-errors.ts';
 import { TroubleFile } from '../../state-dir/health-file.ts';
 import { hasSumsFile, sumsPath } from '../../state-dir/sums-place.ts';
 import { KeptFile } from './kept-file.ts';
+import { restoreLostSums } from './restore-sums.ts';
 import { placeSums, SUMS_FILE, type SumsContent } from './sums-file.ts';
 
 export class KeptSums extends KeptFile<SumsStart, SumsContent> {
@@ -42,6 +43,19 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
     const { paths, name } = this.#request;
     if (this.error === null || !isOfFullDisk(this.error) || hasSumsFile(paths, name)) return false;
     return findRoom(path.dirname(sumsPath(paths, name))) > 2 * chooseJournalBytes(sizeBytes);
+  }
+
+  /** Before `plan`: takes the checksums from a copy on a leg if their table is lost. That changes the state file. */
+  restore<Input extends Pick<PlanInput, 'definition' | 'stateFile'>>(
+    input: Input,
+    missing: ReadonlyMap<number, unknown>,
+  ): Input {
+    const [{ paths, settings, dryRun }, { definition, stateFile }] = [this.#request, input];
+    if (this.#isReadOnly || dryRun || !settings.current.checksums || !stateFile) return input;
+    const restored = restoreLostSums(paths, definition, stateFile, missing);
+    if (restored === null) return input;
+    this.notes.push(restored.note);
+    return { ...input, stateFile: restored.stateFile };
   }
 
   override plan(input: PlanInput, plan: ActivationPlan): void {

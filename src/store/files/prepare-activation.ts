@@ -1,6 +1,6 @@
 /**
  * Prepares the activation of a mirror whose facts are in files. Writes nothing, except to the state
- * file if a leg has lost data or was touched, the new names of disks, and to move the checksums:
+ * file if a leg has lost data or was touched, the new names of disks, and to move or restore the checksums:
  *
  *   read definition and state file ─▶ open legs and log ─▶ recognize the legs ─▶ plan
  */
@@ -114,7 +114,7 @@ export async function prepareActivation(
   const { devices, missing } = available;
   try {
     const takeOver = prepareTakeOver(request.paths, definition, isReadOnly);
-    const completed = await completeInput(request, stored, available, mayWrite);
+    const completed = await completeInput(request, sums.restore(stored, missing), available);
     const found = await admitTouchedLegs(request, completed, available, mayWrite);
     const { input, losses, ...usable } = await planUsable(request, found, available, isReadOnly);
     refuseWithoutSource(input, usable.plan, missing, request.degraded);
@@ -425,10 +425,10 @@ async function completeInput(
   request: ActivationRequest,
   stored: StoredInput,
   available: OpenedDevices,
-  mayWrite: boolean,
 ): Promise<PlanInput> {
   const { paths, name, confirmed, readOnly } = request;
   const { definition } = stored;
+  const mayWrite = !(readOnly ?? definition.readOnly) && !request.dryRun;
   const found = withServedUses(paths, definition, await recognizeOpenLegs(definition, available));
   if (stored.stateFile !== null) refuseNewExchange(definition, stored.stateFile, found);
   const known = stored.stateFile && withoutOutdatedList(definition, stored.stateFile, found);

@@ -58,10 +58,21 @@ export class TableReloader {
    * Commits the change, and loads its table. Returns the state of the legs when no request was in
    * flight and all had been flushed. `whileDrained` is called at that time.
    */
-  async change(
+  change(
     planned: PlannedChange,
     adjust: (syncState: LegSyncState) => LegSyncState,
     comparesCopies = false,
+    whileDrained?: () => Promise<void>,
+  ): Promise<LegSyncState> {
+    // The mirror may grow over the copies of the checksums, or take the stamp of a leg.
+    const change = () => this.#change(planned, adjust, comparesCopies, whileDrained);
+    return this.#files.copies.copier.without(change);
+  }
+
+  async #change(
+    planned: PlannedChange,
+    adjust: (syncState: LegSyncState) => LegSyncState,
+    comparesCopies: boolean,
     whileDrained?: () => Promise<void>,
   ): Promise<LegSyncState> {
     const { change } = planned;

@@ -9,7 +9,6 @@
  * Healing would undo that work, so it stops until the owner decides, or a check finds nothing wrong.
  */
 import {
-  type ByteRange,
   type ByteRanges,
   commonBytes,
   joinRanges,
@@ -17,7 +16,6 @@ import {
   unitsOf,
 } from '../../core/byte-ranges.ts';
 import { attempt } from '../../core/errors.ts';
-import { UNKNOWN_SUM } from '../../core/sums.ts';
 import { legIndex } from '../../core/units.ts';
 import {
   type ActivationPlan,
@@ -26,16 +24,14 @@ import {
 } from '../../engine/activation/activation-plan.ts';
 import type { ResumedSums } from '../../engine/checksums/resume-sums.ts';
 import { isMissing } from '../../engine/identity/recognize-legs.ts';
-import { sumsOf } from '../../io/block-sums.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
-import { withReadOnly } from '../../io/open/read-only-file.ts';
+import { findFailingHead, HEAD_BYTES } from '../../legs/sum-copies/failing-head.ts';
 import { doubtedBytes, NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { sumsPath } from '../../state-dir/sums-place.ts';
 
-const HEAD_BYTES = 1024 * 1024;
 /** A power cut can lose the latest times of modification, and a copy takes a moment to reach the log. */
 const LATER_MS = 120_000;
 
@@ -55,7 +51,7 @@ export function withRescuedLegs(
   const failing = input.definition.legs.map((place, leg) => {
     if (isNbdUri(place.path) || isMissing(input.found[leg]) || !intact.includes(legIndex(leg)))
       return null;
-    const blocks = attempt(() => findFailingBlocks(place, sums));
+    const blocks = attempt(() => findFailingHead(place, sums.table));
     return joinRanges(blocks.ok ? blocks.value : []);
   });
   const onAllLegs = failing.reduce<ByteRanges>(
@@ -87,22 +83,4 @@ function isModifiedLater(
   const image = statOf(leg.path);
   if (!image?.isFile() || !own.every((stat) => stat?.isFile())) return false;
   return own.every((stat) => Number(image.mtimeMs) > Number(stat?.mtimeMs) + LATER_MS);
-}
-
-/** Of the first megabyte. */
-export function findFailingBlocks(
-  { path, offsetBytes }: LegPlace,
-  { table }: Pick<ResumedSums, 'table'>,
-): ByteRange[] {
-  const { pageBytes, blockBytes, sizeBytes } = table.layout;
-  const head = { offset: 0, length: Math.min(HEAD_BYTES, sizeBytes) };
-  return withReadOnly(path, (file) =>
-    [...unitsOf(head, pageBytes)].flatMap((part, page) => {
-      const expected = table.readPage(page);
-      const found = sumsOf(file.read(offsetBytes + part.offset, part.length));
-      return [...unitsOf(part, blockBytes)].filter(
-        (_, block) => expected[block] !== UNKNOWN_SUM && expected[block] !== found[block],
-      );
-    }),
-  );
 }

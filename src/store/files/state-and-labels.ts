@@ -46,6 +46,7 @@ import { withHeadHash } from './foreign-evidence.ts';
 import type { KeptFile } from './kept-file.ts';
 import type { KeptSums } from './kept-sums.ts';
 import { labelLeg, ownsEndOfDisk, withinLimit } from './label-leg.ts';
+import { LegCopies } from './leg-copies.ts';
 import { needsMark, PartialMarks } from './partial-marks.ts';
 import { readLogArea } from './read-log-device.ts';
 
@@ -56,6 +57,7 @@ export class StateAndLabels {
   readonly sums: KeptSums;
   readonly changes: KeptFile<ChangesStart>;
   readonly marks = new PartialMarks();
+  readonly copies: LegCopies = new LegCopies(this);
   table: ActiveTable;
   stateFile: StateFile;
   /** False after the log was replaced by another file, until it is completely written. */
@@ -194,6 +196,7 @@ export class StateAndLabels {
     const logHash = log === undefined ? null : readLogArea(definition, log).hash;
     // Before the stamps are taken, because a label on a disk changes them. The last write reports errors.
     await this.advance(online).catch(expected);
+    await this.copies.finish(online, this.writeError === null);
     const stamps = await Promise.all(definition.legs.map((_, leg) => this.findStamp(leg, online)));
     this.sums.close();
     this.changes.close();

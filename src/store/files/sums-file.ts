@@ -5,7 +5,13 @@ import { type ByteRanges, commonBytes, NO_BYTES } from '../../core/byte-ranges.t
 import { attempt } from '../../core/errors.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import type { Doubt, ResumedSums, SumsFacts } from '../../engine/checksums/resume-sums.ts';
-import { NO_DOUBT, resizeSums, resumeSums, withDoubt } from '../../engine/checksums/resume-sums.ts';
+import {
+  NO_DOUBT,
+  OF_IMPORT,
+  resizeSums,
+  resumeSums,
+  withDoubt,
+} from '../../engine/checksums/resume-sums.ts';
 import { StoredTable } from '../../engine/checksums/stored-table.ts';
 import { crc32 } from '../../io/block-sums.ts';
 import type { SumsStart } from '../../legs/sums-io.ts';
@@ -67,18 +73,18 @@ export function outdateSums(paths: StatePaths, name: string): void {
 export function storeAdopted(
   paths: StatePaths,
   definition: MirrorDefinition,
-  stateFile: StateFile,
+  stateFile: StateFile | null,
   table: StoredTable,
   doubt: Doubt,
 ): void {
   const { name, uuid, sizeBytes } = definition;
   const undecided = commonBytes(doubt.undecided, [{ offset: 0, length: sizeBytes }]);
-  if (undecided.length > 0)
+  if (stateFile !== null && undecided.length > 0)
     writeStateFile(paths, definition, withDoubt(stateFile, { ...doubt, undecided }));
   const header: SumsHeader = {
     schema: SUMS_SCHEMA,
     uuid,
-    activation: stateFile.activation,
+    activation: stateFile?.activation ?? OF_IMPORT,
     previous: null,
     isOpen: false,
     sizeBytes: table.layout.sizeBytes,

@@ -74,6 +74,7 @@ const NO_FINDINGS = {
   unverifiedRanges: [],
   interruptedRanges: [],
   checksums: null,
+  checksumsSurviveSystemDisk: undefined,
   healedRanges: [],
 };
 

@@ -65,6 +65,7 @@ export const EVENTS: readonly EventRow[] = [
     'the dirty log, the state file or the checksums cannot be written',
   ],
   [['log-reattached', 'state-written', 'checksums-written'], 'they can be written again'],
+  [['checksum-copy-failed'], 'the copy of the checksums on a leg cannot be written'],
   [
     ['checksums-lost'],
     'some blocks lost their checksums, because their file was damaged, full or unwritable',

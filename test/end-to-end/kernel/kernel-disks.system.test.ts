@@ -4,7 +4,7 @@
  * system with Node.js and the built program. Starting a process is slow there, so one program per
  * start of the machine calls the library and runs the daemons.
  */
-import { copyFileSync, mkdirSync, truncateSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { beforeAll, expect, vi } from 'vitest';
 import { testUnless } from '../../io/scratch-devices.ts';
@@ -25,12 +25,47 @@ vi.setConfig({ testTimeout: TEST_LIMIT_MS });
 const SIZE = 4 * MIB;
 const LABEL_BYTES = 4096;
 
-/** Disks: a the root file system, b the state directory, then the legs of both mirrors. */
+/** Disks: a the root file system, b the state directory, then the legs of all mirrors. */
 const script = (step: string) => `${ENTER_ROOT}
 mount -t ext4 /dev/vdb /r/srv
 chroot /r /bin/node /steps.mjs ${step} || exit 1
 umount /r/srv
+${MOVE[step] ?? ''}
 `;
+
+const ATTACH_MOVED = `
+run attach moved
+run wait moved --until idle --progress none`;
+const FILE = 'seq 1000000 1499999';
+/** The line of the file that is corrupted, three megabytes into it. */
+const LINE = '1400000';
+
+/** The state directory of the mirror `moved` is in /tmp, so each start of the machine has an empty one. */
+const MOVE: Readonly<Record<string, string>> = {
+  write: `set -e
+modprobe nbd
+start_commands
+run create moved /dev/vdg /dev/vdh --yes
+${ATTACH_MOVED}
+mkfs.ext4 -q -b 4096 -O ^has_journal /dev/mirrorctl/moved
+mount -t ext4 /dev/mirrorctl/moved /r/mnt
+${FILE} >/r/mnt/file
+umount /r/mnt
+run detach moved
+run deactivate moved`,
+  plan: `set -e
+modprobe nbd
+start_commands
+${FILE} >/tmp/file
+mount -t ext4 -o ro /dev/vdg /r/mnt
+cmp -s /tmp/file /r/mnt/file || echo 'the plain disk has a corrupt file'
+umount /r/mnt
+run import moved /dev/vdg /dev/vdh
+${ATTACH_MOVED}
+mount -t ext4 -o ro /dev/mirrorctl/moved /r/mnt
+cmp /tmp/file /r/mnt/file && echo 'the mirror has the good file'
+run status moved`,
+};
 
 /** At first the mirror `serial` fills its disks, so only their serial numbers identify them. */
 const STEPS = `
@@ -86,7 +121,7 @@ beforeAll(async () => {
 }, TEST_LIMIT_MS);
 
 testUnless(noMachine)(
-  'disks are recognized after they were exchanged, enlarged or cloned',
+  'disks are recognized after they were exchanged, enlarged or cloned, and keep their checksums',
   async () => {
     const directory = scratchDirectory();
     const at = (name: string) => path.join(directory, name);
@@ -99,7 +134,8 @@ testUnless(noMachine)(
     const originals = ['A', 'B', 'x', 'y'];
 
     for (const name of originals) makeFile(at(name), SIZE, 'zero');
-    await start('write', ...originals);
+    for (const name of ['M', 'N']) makeFile(at(name), 2 * SIZE, 'zero');
+    await start('write', ...originals, 'M', 'N');
 
     for (const name of originals) truncateSync(at(name), 2 * SIZE);
     const exchanged = await start('resize', 'B', 'A', 'y', 'x');
@@ -110,10 +146,18 @@ testUnless(noMachine)(
 
     copyFileSync(at('A'), at('C'));
     copyFileSync(at('x'), at('z'));
-    const cloned = await start('plan', 'B', 'C', 'y', 'z');
+    const primary = readFileSync(at('M'));
+    const lineAt = primary.indexOf(`\n${LINE}\n`) + 1;
+    writeFileSync(at('M'), primary.fill('x', lineAt, lineAt + LINE.length));
+    const cloned = await start('plan', 'B', 'C', 'y', 'z', 'M', 'N');
     expect(cloned).toMatch(/serial repairs 16 regions from \/dev\/vdc: .*is a copy of the leg/);
     // A limit: after a restart, nothing tells a clone from a disk without a serial number.
     expect(cloned).toContain('plain repairs 0 regions');
+
+    expect(cloned).toContain('the plain disk has a corrupt file');
+    expect(cloned).toContain('the mirror has the good file');
+    expect(cloned).toContain('would survive the loss of the system disk');
+    expect(readFileSync(at('M')).toString('latin1', lineAt, lineAt + LINE.length)).toBe(LINE);
   },
 );
 

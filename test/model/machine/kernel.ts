@@ -202,6 +202,15 @@ export class Kernel {
     return target?.isAway ? undefined : target;
   }
 
+  /** As `follow`, but also leads from a descriptor to the present name of its file. */
+  realPath(name: string): string {
+    const file = this.require(name);
+    if (!name.startsWith(OWN_DESCRIPTOR)) return this.follow(name);
+    const [found] = [...this.files].find(([, one]) => one === file) ?? [];
+    if (found === undefined) throw systemError('ENOENT', name);
+    return found;
+  }
+
   /** As `find`, but returns a symbolic link itself. */
   findEntry(name: string): File | undefined {
     if (name.startsWith(SYSFS)) {

@@ -188,10 +188,7 @@ function callsOnNames(kernel: Kernel) {
       const names = [...kernel.files.keys()].filter(isInside);
       return names.filter((one) => kernel.find(one)).map((one) => path.basename(one));
     },
-    realpath(name: string): string {
-      kernel.require(name);
-      return kernel.follow(name);
-    },
+    realpath: (name: string) => kernel.realPath(name),
     readlink(name: string): string {
       const target = kernel.findEntry(name)?.target;
       if (target) return target;

@@ -136,4 +136,20 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'local; corrupt b 11k+512; destroy a; advice; trim 12k+4k',
   'status: needless grade (failover, remote)':
     'remote; commit 31232+8k; power-cut host2; boot; mend; corrupt b 21k+512; stop; failover',
+  'good copy: overwritten by corruption (lost system disk)':
+    'local; corrupt a 43k+512; lose-system-disk; boot; commit 43520+512; unplug b; commit 28160+512; mend',
+  'good copy: overwritten by corruption (lost system disk, etcd)':
+    'etcd; lose-system-disk; boot; corrupt a 12k+512; unplug b; commit 13k+512; plug b; advice',
+  'good copy: overwritten by zeroes (lost system disk, remote)':
+    'remote; corrupt b 5k+512; write 4608+8704; lose-system-disk; mend',
+  'read: corruption (lost system disk)':
+    'local; corrupt a 46k+512; lose-system-disk; boot; read 0+48k',
+  'read: corruption (lost system disk, etcd)':
+    'etcd; corrupt a 47k+512; lose-system-disk; boot; read 0+48k',
+  'read: corruption of all legs (lost system disk, etcd)':
+    'etcd; lose-system-disk; corrupt all 33280+512; audit',
+  'service: doubtful backup (lost system disk)':
+    'local; corrupt a 12800+512; lose-system-disk; boot; backup',
+  'status: safe with corruption (lost system disk, etcd)':
+    'etcd; commit 28k+4k; lose-system-disk; boot; corrupt a 17k+512; stop',
 };

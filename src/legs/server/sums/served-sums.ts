@@ -28,6 +28,7 @@ import type { SumContent } from '../../../engine/checksums/sum-content.ts';
 import { pageCountOf, touchedBlocks } from '../../../engine/checksums/sum-layout.ts';
 import type { SumTable } from '../../../engine/checksums/sum-table.ts';
 import { crc32, SUM_BLOCK_BYTES } from '../../../io/block-sums.ts';
+import { statOf } from '../../../io/identity/device-identity.ts';
 import { type LegRange, readLabel } from '../../../io/identity/label-storage.ts';
 import type { Idleness } from '../../../io/idleness.ts';
 import type { LegLabel } from '../../../schema/leg-label.ts';
@@ -35,6 +36,7 @@ import type { LegSums } from '../../../schema/leg-sums.ts';
 import { mayHaveChecksums } from '../../../schema/settings/protections.ts';
 import type { LegSumsHeader } from '../../../schema/sums-header.ts';
 import { isOfFullDisk } from '../../../state-dir/file-errors.ts';
+import { isOfLaterVersion } from '../../../state-dir/json-file.ts';
 import type { StatePaths } from '../../../state-dir/paths.ts';
 import { newLayout, readLegSums } from '../../../state-dir/read-sums.ts';
 import {
@@ -51,6 +53,7 @@ import { LabelSeal } from './label-seal.ts';
 import { type JournalHost, ServedJournal } from './served-journal.ts';
 import {
   copySums,
+  findCopiedSums,
   findMirrorSums,
   findServerSums,
   type MirrorSums,
@@ -101,6 +104,9 @@ export class ServedSums {
   readonly #obstacles = new Set<'diskAway' | 'takeover'>();
   /** See `LegSumsHeader`. */
   #isIncomplete = false;
+  /** The checksums are those of the copy on the leg, and some are older than the data. Only a check renews them. */
+  #isBehind = false;
+  #isFromCopy = false;
   #crashToken = randomUUID();
   #isClosingZones = false;
   /** `sealOf` the label on the leg. Empty: it has none, so nothing would show a use after a crash. */
@@ -127,11 +133,11 @@ export class ServedSums {
   }
 
   /** Undefined: the leg is to have none. */
-  get report(): LegSums | undefined {
+  get report(): Omit<LegSums, 'copy'> | undefined {
     if (!this.#isWanted) return undefined;
     const { table, usedBytes } = this.#writes;
     return {
-      coveredBytes: table === null ? 0 : coveredBefore(table.content, usedBytes),
+      coveredBytes: table === null || this.#isBehind ? 0 : coveredBefore(table.content, usedBytes),
       since: this.#since,
       problem: this.#problem ?? this.#open?.problem ?? null,
     };
@@ -257,10 +263,8 @@ export class ServedSums {
   }
 
   #resume(leg: SealedLeg): void {
-    const { paths, name, mirrorPaths } = this.#options;
-    const own = findServerSums(paths, name, leg);
-    const carried = own === null && mirrorPaths ? findMirrorSums(mirrorPaths, leg) : null;
-    const [found, { sizeBytes }] = [own ?? carried, this.#size];
+    const { own, carried, found } = this.#findStored(leg);
+    const { sizeBytes } = this.#size;
     if (!found) {
       this.#begin();
       return;
@@ -273,9 +277,30 @@ export class ServedSums {
     if (own === null) copySums(found, this.#file);
     else this.#mirror = own.stored.header.mirror;
     this.#isIncomplete = isIncomplete;
+    this.#isFromCopy = own === null && carried === null;
     if (carried !== null) this.#obstacles.add('takeover');
     const open = this.#use(next, false);
     if (carried !== null) void this.#takeOverRecords(open, carried);
+    // A zone in which the copy matches the leg needs no word from a mirror.
+    else if (own === null) void this.#closeZones(open);
+  }
+
+  /** The server's own checksums, or else those of a mirror of this machine, or else the copy on the leg. */
+  #findStored(leg: SealedLeg) {
+    const { paths, name, mirrorPaths } = this.#options;
+    const isLost = this.#hasLostFile();
+    const own = isLost ? null : findServerSums(paths, name, leg);
+    const carried = own === null && mirrorPaths ? findMirrorSums(mirrorPaths, leg) : null;
+    return { own, carried, found: own ?? carried ?? (isLost ? findCopiedSums(leg) : null) };
+  }
+
+  /** Throws for a file that must not be replaced: its disk is not mounted, or a later version has written it. */
+  #hasLostFile(): boolean {
+    const { paths, name } = this.#options;
+    const stored = attempt(() => readLegSums(paths, name));
+    if (stored.ok) return typeof stored.value === 'string';
+    if (isOfLaterVersion(stored.error) || statOf(this.#file) === null) throw stored.error;
+    return true;
   }
 
   async #takeOverRecords(open: ServedJournal, carried: MirrorSums): Promise<void> {
@@ -291,7 +316,7 @@ export class ServedSums {
   #begin(isBlank = false): void {
     // A file of a later version is not replaced.
     readLegSums(this.#options.paths, this.#options.name);
-    this.#isIncomplete = false;
+    [this.#isIncomplete, this.#isBehind, this.#isFromCopy] = [false, false, false];
     this.#use(StoredTable.create(newLayout(this.#size), crc32, isBlank), true);
   }
 
@@ -386,6 +411,8 @@ export class ServedSums {
     open.wake();
     journal.setUndecided(undecided);
     this.#isIncomplete = undecided.length > 0;
+    this.#isBehind = this.#isFromCopy && failing.length > 0;
+    this.#isFromCopy = this.#isBehind;
     await this.#updateHeader();
   }
 

@@ -44,6 +44,7 @@ import { readStateFile } from '../../../state-dir/state-file.ts';
 import { sumsPath } from '../../../state-dir/sums-place.ts';
 import { replaceFile } from '../../../state-dir/write-file.ts';
 import { earlierForms } from '../../../upgrade/leg-sums.ts';
+import { findCopy, tableOf } from '../../sum-copies/read-copy.ts';
 import { placesOfSums } from './sums-signpost.ts';
 
 /** The longest read or write when a file of checksums is copied. */
@@ -112,6 +113,17 @@ function isWrittenLater(leg: SealedLeg, file: string): boolean {
   if (!image?.isFile() || sums === null) return false;
   return Number(image.mtimeMs - sums.mtimeMs) > TIME_LAG_MS_MAX;
 }
+
+/** For a server that has lost its file. The copy on the leg may be behind the data. */
+export function findCopiedSums({ path, label }: SealedLeg): CopiedSums | null {
+  const copy = label && findCopy({ path, offsetBytes: 0, lengthBytes: label.sizeBytes });
+  if (copy === null) return null;
+  const { table, read } = tableOf(copy);
+  const undecided = [{ offset: 0, length: table.layout.sizeBytes }];
+  return { stored: { read }, table, undecided, isIncomplete: true };
+}
+
+type CopiedSums = Omit<FoundSums, 'stored'> & { readonly stored: Pick<StoredSums, 'read'> };
 
 export interface MirrorSums extends FoundSums {
   /** Known to be damaged on the leg, although these blocks may have lost their sums. */
@@ -217,7 +229,10 @@ function matchesHead(path: string, { table, undecided }: FoundSums): boolean {
 }
 
 /** Leaves the header, and the changes of the table, to the caller. Throws a `FileError`. */
-export function copySums({ stored, table }: FoundSums, file: string): void {
+export function copySums(
+  { stored, table }: { readonly stored: Pick<StoredSums, 'read'>; readonly table: StoredTable },
+  file: string,
+): void {
   replaceFile(file, '');
   for (const part of [...usedParts(table.content.directory), table.place]) {
     writePart(file, { offset: part.offset, bytes: stored.read(part) });
