@@ -1,6 +1,6 @@
 /**
  * Checks that what is not known is compared: where imported legs of one generation differ, or a leg
- * was used directly, each version stays until a client or the administrator decides.
+ * was used directly, each version stays until a client, the administrator or a checksum decides.
  */
 import type { ByteRange } from '../../src/core/byte-ranges.ts';
 import { endOf } from '../../src/core/byte-ranges.ts';
@@ -112,6 +112,10 @@ export class Differences {
       const block = { offset: offset - (offset % PAGE), length: PAGE };
       if (!paths.includes(path) || offset >= status.sizeBytes) this.release(block);
     }
+    // Checksums survive an import, and may replace planted damage, which is negative, by good data.
+    const isHealed = ({ offset, value }: Version): boolean =>
+      value < 0 && status.checksums !== null && !paths.some((one) => this.#valueOn(one, offset) < 0);
+    this.#versions = this.#versions.filter((version) => !isHealed(version));
     for (const { path, offset, value } of this.#versions) {
       if (paths.some((one) => this.#valueOn(one, offset) === value)) continue;
       const text = `byte ${offset} of ${path} was overwritten, but nothing has proved it wrong`;

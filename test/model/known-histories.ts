@@ -135,6 +135,7 @@ export const KNOWN_HISTORIES = {
   'the advice to continue with an offline leg works while the primary stays away': `${TWO}; ${ACTIVATE}; leg add m c; lose-state; import m a c --no-checksums | yes; leg fail m a | yes; use c 44k+4k; leave c; advice 5`,
   'a mirror that shrinks keeps the versions in the region that it cuts': `create m a b --size 48k --region-size 8k --no-checksums; damage a 32k+4k; lose-state; import m b a --no-checksums; ${ACTIVATE}; resize m 36k | yes; sleep 2; mend 0`,
   'a mirror that grows keeps the versions in the region that it extends': `create m a b --size 44k --region-size 8k --no-checksums; damage a 40k+4k; lose-state; import m b a --no-checksums; ${ACTIVATE}; resize m 56k --grow-legs; sleep 2; mend 0`,
+  'the checksums of a named source heal it from a leg that was unplugged': `${CORRUPT_B}; leave a; write 12k+4k; deactivate m; ${ACTIVATE} --source b | yes; return a; sleep 1; mend 0`,
   'a block that was given up is not called healed': `${SUMMED}; ${ACTIVATE}; damage a 0+4k; damage b 0+4k; check m; recovery skip m | yes; sleep 6; write 0+4k; sleep 6`,
   'data that is lost in a degraded mirror is an alert': `${SUMMED}; ${ACTIVATE}; leg fail m b; damage a 16k+4k; read 16k+4k; sleep 5; leg remove m b | yes; sleep 5; sleep 11`,
   'after a crash, a block that is healed beside a bad sector is saved': `${SUMMED}; damage a 4k+40k; ${ACTIVATE}; crash; ${ACTIVATE}; unreadable a 32k+4k; check m`,
