@@ -10,7 +10,7 @@ export const legSums = object({
   since: text,
   /** Why the server cannot store them; null: it can. */
   problem: nullable(text),
-  /** Their copy on the leg. Absent: the server is of an earlier release. */
+  /** Their copy on the leg. Absent: the server does not make one. */
   copy: optional(checksumCopy),
 });
 export type LegSums = ValueOf<typeof legSums>;

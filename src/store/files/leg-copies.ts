@@ -1,6 +1,7 @@
 /** Keeps the copies of the checksums on the local legs of an active mirror (legs/sum-copies/). */
 import fs from 'node:fs';
 import type { StoreHost } from '../../daemon/active-store.ts';
+import type { ActiveTable } from '../../daemon/active-table.ts';
 import { notice } from '../../daemon/events/event-text.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { eraseCopy } from '../../io/identity/label-storage.ts';
@@ -10,18 +11,30 @@ import type { CopyTarget } from '../../legs/sum-copies/open-copy.ts';
 import { describeCopy } from '../../legs/sum-copies/read-copy.ts';
 import { type Snapshot, SumCopier } from '../../legs/sum-copies/sum-copier.ts';
 import { gradedBytes } from '../../schema/damage-record.ts';
+import type { StateFile } from '../../schema/recorded-state.ts';
 import type { ChecksumCopy } from '../../schema/sums-copy.ts';
+import type { StatePaths } from '../../state-dir/paths.ts';
 import { readSums } from '../../state-dir/read-sums.ts';
 import { sumsPath } from '../../state-dir/sums-place.ts';
-import type { StateAndLabels } from './state-and-labels.ts';
+import type { KeptSums } from './kept-sums.ts';
+
+/** What it needs of `StateAndLabels`. */
+interface MirrorFiles {
+  readonly paths: StatePaths;
+  readonly isReadOnly: boolean;
+  readonly sums: KeptSums;
+  readonly table: ActiveTable;
+  readonly stateFile: StateFile;
+  isAbsent(leg: number): boolean;
+}
 
 export class LegCopies {
   readonly copier: SumCopier;
-  readonly #files: StateAndLabels;
+  readonly #files: MirrorFiles;
   #report: StoreHost['report'] = () => {};
   #found: (ChecksumCopy | undefined)[] | null = null;
 
-  constructor(files: StateAndLabels) {
+  constructor(files: MirrorFiles) {
     this.#files = files;
     this.copier = new SumCopier({
       findVersion: () => this.#findVersion(),

@@ -29,6 +29,7 @@ const PLACES: readonly (readonly [format: string, place: string])[] = [
   ['`mirrorctl-leg/2`; 1 with a log in etcd or in a small attribute', 'label of a leg'],
   ['1', 'file of a leg server, `legs/NAME.json`'],
   ['mirrorctl.leg-sums', 'checksums of a leg server, `legs/NAME.sums`'],
+  ['mirrorctl.sums-copy', 'the copy of the checksums on a leg, such as `IMAGE.sums`'],
   ['mirrorctl.leg-report', 'report of a leg server'],
   ['mirrorctl.shared-log', 'the keys in etcd'],
   ['mirrorctl.log', 'dump of a log'],

@@ -122,7 +122,7 @@ export const KEY_TABLES: readonly KeyTable[] = [
       ],
       [
         'damage',
-        '`mismatchedRegions`, `uncomparedRegions`, `unreadableRanges`, `lostRanges` (given up), [`unverifiedRanges`, `interruptedRanges`](repairing.md#unverified-blocks), `healedRanges`, `checksums`',
+        '`mismatchedRegions`, `uncomparedRegions`, `unreadableRanges`, `lostRanges` (given up), [`unverifiedRanges`, `interruptedRanges`](repairing.md#unverified-blocks), `healedRanges`, `checksums`, [`checksumsSurviveSystemDisk`](repairing.md#the-legs-carry-copies)',
       ],
       ['storage', '`legs`, `log`, `etcd`, `spares`, `takeover` (by a spare)'],
       ['jobs', '`recovery`, `check`, `checkSchedule`, `backup`'],
@@ -133,7 +133,7 @@ export const KEY_TABLES: readonly KeyTable[] = [
       ],
       [
         'its errors',
-        '`readErrors`, `writeErrors`, `syncErrors`, `flushErrors` (since the activation), `checksumErrors` (until `acknowledge`), `healedBlocks`, `damagedRanges`, `damage`, `healingStopped`, `sums` (those of its server)',
+        '`readErrors`, `writeErrors`, `syncErrors`, `flushErrors` (since the activation), `checksumErrors` (until `acknowledge`), `healedBlocks`, `damagedRanges`, `damage`, `healingStopped`, `sums` (those of its server), `checksumCopy` (its `state`, such as "stored", and a `problem`)',
       ],
     ],
   },

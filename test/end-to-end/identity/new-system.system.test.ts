@@ -32,9 +32,11 @@ async function scene(names = 'a b', settings = '', creation = '') {
       await client.write(offset, new Uint8Array(length).fill(value));
       client.close();
     },
+    /** With the copies of the checksums, so that only the labels are left. */
     async loseState() {
       await m.do('deactivate m --yes');
       fs.rmSync(mirror.stateDir, { recursive: true });
+      for (const leg of mirror.legs) fs.rmSync(`${leg}.sums`, { force: true });
     },
     rot(name, value = 9) {
       fs.writeFileSync(
@@ -199,6 +201,7 @@ test.each([
   await m.mirror.kill();
   m.rot('a');
   LOSSES_OF_SUMS[loss](m);
+  for (const copy of ['a.sums', 'b.sums']) fs.rmSync(m.file(copy), { force: true });
   await m.start();
   expect(m.versions()).toEqual([9, 1]);
   await expect.poll(() => m.mirror.status(), WAIT_LIMIT).toMatchObject({ mismatchedRegions: 1 });

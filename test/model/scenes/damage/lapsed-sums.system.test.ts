@@ -63,9 +63,9 @@ test.each([
   ['emptied', (file: string) => fs.truncateSync(file, 0)],
   ['cut short', (file: string) => fs.truncateSync(file, 2 * BLOCK)],
 ])('checksums whose file was %s are an incident, and are computed at once', async (_, lose) => {
-  const { mirror, sumsFile } = await summedMirror(2);
+  const { mirror, legs, sumsFile } = await summedMirror(2);
   await mirror.do('deactivate', 'm', '--yes');
-  lose(sumsFile);
+  for (const file of [sumsFile, ...legs.map((leg) => `${leg}.sums`)]) lose(file);
   await mirror.activate();
   await expectAllSums(mirror);
   expect(await losses(mirror)).toHaveLength(1);

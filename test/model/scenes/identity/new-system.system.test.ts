@@ -29,9 +29,11 @@ async function scene(names = 'a b', settings = '', creation = '') {
       await client.write(offset, new Uint8Array(length).fill(value));
       client.close();
     },
+    /** With the copies of the checksums, so that only the labels are left. */
     async loseState() {
       await m.do('deactivate m --yes');
       fs.rmSync(mirror.stateDir, { recursive: true });
+      for (const leg of mirror.legs) fs.rmSync(`${leg}.sums`, { force: true });
     },
     rot(name, value = 9) {
       fs.writeFileSync(
@@ -261,6 +263,7 @@ test('a leg that has missed writes is recovered although a crash has cost the su
   await m.write(ROTTEN);
   await m.mirror.kill();
   LOSSES_OF_SUMS['the sums are deleted'](m);
+  for (const copy of ['a.sums', 'b.sums']) fs.rmSync(m.file(copy), { force: true });
   await m.do('leg clear m b');
   await m.start();
   expect(m.versions()).toEqual([2, 2]);

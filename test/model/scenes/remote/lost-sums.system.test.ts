@@ -240,7 +240,8 @@ describe('an import of both legs lets no checksum of a server overwrite the othe
     await host1.do('deactivate', 'm', '--yes');
     await served.kill('SIGTERM');
     rot(served.file);
-    fs.rmSync(path.join(host2.stateDir, 'legs/b.sums'));
+    for (const file of [path.join(host2.stateDir, 'legs/b.sums'), `${served.file}.sums`])
+      fs.rmSync(file);
     await served.start();
   }
 
@@ -258,7 +259,7 @@ describe('an import of both legs lets no checksum of a server overwrite the othe
       const site = await createSite();
       const { local, host1 } = site;
       await restartWithRot(site);
-      fs.rmSync(path.join(host1.stateDir, 'm.sums'));
+      for (const file of [path.join(host1.stateDir, 'm.sums'), `${local}.sums`]) fs.rmSync(file);
       await host1.activate();
       await pass(70_000);
       await (end === 'crashes' ? host1.kill() : host1.do('deactivate', 'm', '--yes'));

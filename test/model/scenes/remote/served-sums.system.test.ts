@@ -60,6 +60,12 @@ async function createCluster(...flags: string[]) {
   return { legs, ...machines, client: await fill(machines.first, ...flags) };
 }
 
+/** Those of the server, and their copy beside the leg. */
+function loseSums(leg: ModelLeg): void {
+  fs.rmSync(sumsFileOf(leg));
+  fs.rmSync(`${leg.file}.sums`, { force: true });
+}
+
 beforeEach(bootNewMachine);
 
 describe('with a log in etcd', () => {
@@ -122,7 +128,7 @@ describe('with a log in etcd', () => {
     await first.kill();
     for (const leg of legs) await leg.kill();
     rot(legs[0].file);
-    fs.rmSync(sumsFileOf(legs[0]));
+    loseSums(legs[0]);
     for (const leg of legs) await leg.start();
     await second.activate('--take-over', '--yes');
     await second.inSync();
@@ -139,7 +145,7 @@ describe('with a log in etcd', () => {
     for (const leg of legs) await leg.start();
     expect(await coverage(first)).toEqual([SIZE, SIZE]);
     await legs[1].kill('SIGKILL');
-    fs.rmSync(sumsFileOf(legs[1]));
+    loseSums(legs[1]);
     await legs[1].start();
     expect(await coverage(first)).toEqual([SIZE, 0]);
     await first.activate();
@@ -178,7 +184,7 @@ describe('with a log in etcd', () => {
   async function rotWithoutSums(leg: ModelLeg): Promise<void> {
     await leg.kill('SIGKILL');
     rot(leg.file);
-    fs.rmSync(sumsFileOf(leg));
+    loseSums(leg);
     await leg.start();
   }
 
@@ -674,7 +680,8 @@ describe('with two machines', () => {
       await host2.inSync();
       await host2.do('deactivate', 'm', '--yes');
       await back.kill('SIGTERM');
-      if (kept === 'remote') fs.rmSync(path.join(host1.directory, 'server/legs/a.sums'));
+      const files = [path.join(host1.directory, 'server/legs/a.sums'), `${local}.sums`];
+      if (kept === 'remote') for (const file of files) fs.rmSync(file, { force: true });
       rot(local);
       await served.start();
       await host1.do('import', 'm', local, served.uri, '--yes');
