@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
+import { copyPosition } from '../../../src/io/identity/copy-room.ts';
 import { growingDisk, missing, noLoopDevices, testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
@@ -70,7 +71,7 @@ testUnless(noLoopDevices ?? missing('mkfs.ext4'))(
     const { stdout, stderr } = await mirror.run('resize', 'm', 'max');
     expect(stdout).toContain('next: resize2fs DEVICE');
     expect(stderr).not.toContain('label');
-    expect((await mirror.status()).sizeBytes).toBe(2 * DISK - LABEL);
+    expect((await mirror.status()).sizeBytes).toBe(copyPosition(2 * DISK - LABEL));
   },
 );
 

@@ -51,8 +51,7 @@ mkfs.ext4 -q -b 4096 -O ^has_journal /dev/mirrorctl/moved
 mount -t ext4 /dev/mirrorctl/moved /r/mnt
 ${FILE} >/r/mnt/file
 umount /r/mnt
-run detach moved
-run deactivate moved`,
+run detach moved`,
   plan: `set -e
 modprobe nbd
 start_commands

@@ -50,6 +50,8 @@ async function useElsewhere({ mirror, legs, data }: Summed): Promise<void> {
   const client = await live.serve();
   await client.write(WRITTEN, changeBlock(data));
   await live.do('deactivate', 'm', '--yes');
+  // Their copies would be exact.
+  for (const leg of legs) fs.rmSync(`${leg}.sums`);
   await mirror.do('import', 'm', ...legs, '--yes');
 }
 
