@@ -74,6 +74,8 @@ interface Piece {
   isUndefined: boolean;
   /** The owner has chosen its value over another one. */
   isNamed: boolean;
+  /** That value. A power cut can make the other one current again, which a resync may still overwrite. */
+  chosen?: number;
   /** Versions that were valid after a crash, until a client read another one. */
   readonly ruledOut: number[];
   /** Versions that were never good, but may be served because their block was named. */
@@ -195,7 +197,7 @@ export class Oracle {
     for (const at of piecesOf(range)) {
       const [piece, value] = [this.#pieces[at], values[at]];
       piece.isNamed = [...this.#seen.values()].some((other) => other[at] !== value);
-      piece.current = [value];
+      [piece.current, piece.chosen] = [[value], value];
       if (!piece.durable.includes(value)) {
         piece.displaced = piece.durable.length === 1 ? piece.durable[0] : null;
         piece.durable = [value];
@@ -253,8 +255,8 @@ export class Oracle {
       values.flatMap((old, at) => (this.#seen.get(disk)[at] === old ? [] : [{ disk, at, old }])),
     );
     for (const { disk, at, old } of changes) {
-      const { isNamed, current } = this.#pieces[at];
-      if (isNamed && current.includes(old))
+      const { isNamed, chosen } = this.#pieces[at];
+      if (isNamed && old === chosen)
         throw new Failure('named leg', 'overwritten', blockOf(at), disk);
     }
     for (const { disk, at, old } of changes) this.#checkOverwrite(disk, at, old);
