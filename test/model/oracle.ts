@@ -441,7 +441,7 @@ export class Oracle {
     if (this.#mayLackSums()) for (const { block } of this.#sectors) block.sum = 'none';
   }
 
-  /** They are given up when space is short. */
+  /** New ones may not fit when space is short. */
   #mayLackSums(): boolean {
     return this.status.checksums === null || freePagesOfState(this.#kernel) < Infinity;
   }

@@ -81,7 +81,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   'a crash loses the record of damage and the sums': {
     patches: [RECORD_NOT_STORED, SUMS_DISCARDED, MISMATCHES_IGNORED, NO_LEG_HELD],
     history: 'a crash during a copy keeps a failing primary from the right leg',
-    check: 'last copy',
+    check: 'verdict',
   },
   'the verdict names every leg that is online': {
     patches: [{ text: '(engine.current ?? engine.inSync)', by: 'engine.online' }],

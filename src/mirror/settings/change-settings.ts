@@ -53,7 +53,7 @@ import { TroubleFile } from '../../state-dir/health-file.ts';
 import { isOfLaterVersion } from '../../state-dir/json-file.ts';
 import { lockMirror, type MirrorLock } from '../../state-dir/mirror-lock.ts';
 import { readStoredSettings, writeSettings } from '../../state-dir/settings-file.ts';
-import { hasSumsFile, requireSumsDirectory } from '../../state-dir/sums-place.ts';
+import { requireSumsDirectory, sumsPath } from '../../state-dir/sums-place.ts';
 import { sharedUseError } from '../../status/backup-problem.ts';
 import { formatLossOfSums } from '../../status/damage-advice.ts';
 import { findObstacles } from '../../status/find-obstacles.ts';
@@ -335,7 +335,7 @@ async function planSettings(
   const before = withPolicies(withShared(local, shared?.pairs), definition);
   const hasSums = read.ok
     ? textOf(local, 'checksums') === 'on'
-    : hasSumsFile(mirror.paths, mirror.name);
+    : existsSync(sumsPath(mirror.paths, mirror.name));
   // A reset neither deletes the sums nor reads the whole mirror to compute them.
   const initial = overlay(initialSettings(definition), [['checksums', hasSums ? 'on' : 'off']]);
   const base = resets ? withPolicies(withShared(initial, shared?.pairs), definition) : before;

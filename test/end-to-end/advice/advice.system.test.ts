@@ -246,9 +246,12 @@ problem(
     const directory = smallFileSystem(MIB);
     use(new InProcessMirror(mirror.directory, [a, b], path.join(directory, 'state')));
     await start('', '--checksums');
+    await mirror.do('deactivate', 'm', '--yes');
+    // Checksums that have their space keep it, so only new ones can lack it.
+    fs.rmSync(path.join(directory, 'state/m.sums'));
     const filler = await fillFileSystem(directory);
     admin.work.set(/free space/, () => fs.rmSync(filler, { force: true }));
-    await mirror.run('check', 'm');
+    await mirror.activate();
     await write();
   },
   noMounts,
