@@ -114,7 +114,9 @@ export class Differences {
     }
     // Checksums survive an import, and may replace planted damage, which is negative, by good data.
     const isHealed = ({ offset, value }: Version): boolean =>
-      value < 0 && status.checksums !== null && !paths.some((one) => this.#valueOn(one, offset) < 0);
+      value < 0 &&
+      status.checksums !== null &&
+      !paths.some((one) => this.#valueOn(one, offset) < 0);
     this.#versions = this.#versions.filter((version) => !isHealed(version));
     for (const { path, offset, value } of this.#versions) {
       if (paths.some((one) => this.#valueOn(one, offset) === value)) continue;

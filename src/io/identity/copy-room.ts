@@ -48,11 +48,17 @@ export function claimAt(position: number): WrittenBlock {
 /** `kept`: the next copy may use it, although it is not blank. */
 export type RoomAfterErasure = 'kept' | 'given up';
 
-/** Erases the header of a copy at `position`, if there is one. */
-export function* eraseCopyAt(position: number, room: RoomAfterErasure): LabelSteps<void> {
-  if (!isCopy(yield* readAt(position, COPY_BLOCK_BYTES))) return;
-  const zeroes = { position, bytes: pageAlignedBuffer(COPY_BLOCK_BYTES) };
-  yield { kind: 'writeDurably', blocks: [room === 'kept' ? claimAt(position) : zeroes] };
+/** Clients may be waiting, and the bytes that a mirror gains on a disk need not be zeroes. */
+const WIPED_BYTES_MAX = 16 * 2 ** 20;
+
+/** Erases the copy before the label at `labelAt`, if there is one. A room that is kept loses only the header. */
+export function* eraseCopyBefore(labelAt: number, room: RoomAfterErasure): LabelSteps<void> {
+  const position = copyPosition(labelAt);
+  if (position === labelAt || !isCopy(yield* readAt(position, COPY_BLOCK_BYTES))) return;
+  const length = Math.min(labelAt - position, WIPED_BYTES_MAX);
+  const block =
+    room === 'kept' ? claimAt(position) : { position, bytes: pageAlignedBuffer(length) };
+  yield { kind: 'writeDurably', blocks: [block] };
 }
 
 /** Leaves any other file of this name alone. A copy that stays does no harm, so errors are ignored. */

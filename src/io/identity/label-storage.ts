@@ -28,7 +28,7 @@ import {
   copyFileOf,
   copyPosition,
   earliestLabelBehind,
-  eraseCopyAt,
+  eraseCopyBefore,
   type RoomAfterErasure,
   removeCopyFile,
 } from './copy-room.ts';
@@ -158,10 +158,17 @@ export async function fitLabel(
   await runInPool(place, fit, signal);
 }
 
-/** Like `fitLabel`, but blocks, and keeps the copy. For a leg that is not served yet. */
-export function fitLabelSync(range: LegRange, nextBytes: number): void {
+/**
+ * Like `fitLabel`, but blocks. For a leg that is not served yet. An export includes the room of the copy, so
+ * that is erased only if the label leaves it, and if it lies behind the `mirrorBytes` that are in use.
+ */
+export function fitLabelSync(range: LegRange, nextBytes: number, mirrorBytes = Infinity): void {
   const place = placeOf(range);
-  if (place !== null && 'fd' in place) runBlocking(place, fitDiskLabel(place, nextBytes));
+  if (place === null || !('fd' in place)) return;
+  const own = runBlocking(place, findDiskLabel(place));
+  if (own !== null && own.position < nextBytes && mirrorBytes <= copyPosition(own.position))
+    runBlocking(place, eraseCopyBefore(own.position, 'given up'));
+  runBlocking(place, fitDiskLabel(place, nextBytes));
 }
 
 /** True if `fitLabel` erases the label. */
@@ -261,9 +268,9 @@ function* eraseDiskCopy(
   room: RoomAfterErasure,
   end = Infinity,
 ): LabelSteps<void> {
-  const position = copyPosition((yield* findDiskLabel(disk))?.position ?? 0);
-  if (position > 0 && position >= disk.lengthBytes && position < end)
-    yield* eraseCopyAt(position, room);
+  const labelAt = (yield* findDiskLabel(disk))?.position ?? 0;
+  const position = copyPosition(labelAt);
+  if (position >= disk.lengthBytes && position < end) yield* eraseCopyBefore(labelAt, room);
 }
 
 /** Removes the label and the copy of the checksums, if there are any. */

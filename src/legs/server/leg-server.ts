@@ -807,7 +807,8 @@ function fitToDevice(
   const from = reportedStamp(known, wholeStamp(device));
   if (sizeBytes !== known?.sizeBytes) {
     // On an unknown disk that is served whole, a label at the end may be data of a client.
-    if (!losesLabel(range, sizeBytes)) fitLabelSync(range, sizeBytes);
+    const mirrorBytes = unlessFailing(() => recognizeDevice(range)).label?.sizeBytes;
+    if (!losesLabel(range, sizeBytes)) fitLabelSync(range, sizeBytes, mirrorBytes);
     else if (known !== null) throw labelInTheWay(device, sizeBytes);
   }
   const to = wholeStamp(device);
