@@ -166,6 +166,8 @@ function overwriteSlots(write: SlotWrite, { slots, slotBytes, newest }: Slots): 
   };
   writing(write.file, 'write', () =>
     withOpenFile(write.file, O_RDWR | O_NOFOLLOW, (fd) => {
+      // A writer that was killed may have left the newest slot in the cache only.
+      if (slots[0]?.content.revision !== slots[1]?.content.revision) fsyncSync(fd);
       overwrite(fd, 1 - newest, write.earlier);
       overwrite(fd, newest, write.now);
     }),

@@ -73,6 +73,19 @@ export function furthestOf<Header extends VolumeHeader>(headers: readonly Header
   return headers.toSorted((one, other) => reach(other) - reach(one))[0] ?? null;
 }
 
+/** True if no file system on the leg can be mounted without a change to its first `headBytes`. */
+export function showsMounts(layouts: readonly DataLayout[], headBytes: number): boolean {
+  const isPlain = (one: VolumeHeader | null): boolean =>
+    one?.type !== 'crypto_LUKS' && one?.type !== 'LVM2_member';
+  return layouts.every(
+    (layout) =>
+      isPlain(layout) &&
+      layout.partitions.every(
+        ({ offset, holds }) => offset + HEAD_BYTES <= headBytes && isPlain(holds),
+      ),
+  );
+}
+
 /** `type`: as blkid reports it. The kinds of ext differ only in their features. */
 export function isOfType(header: VolumeHeader, type: string): boolean {
   const family = (name: string): string => name.replace(/^ext[234]$/, 'ext');
