@@ -196,7 +196,11 @@ export class Run {
     'fill-state': (pages) => fillState(this.#machine.kernel, Number(pages)),
     touch: (leg) => this.#touch(leg),
     use: (leg, { words }) => this.#use(leg, parseRange(words[2] ?? '')),
-    'lose-sums': () => this.#machine.kernel.files.delete(`${STATE_DIRECTORY}/m.sums`),
+    // Also the copies beside the legs, from which a start would restore them.
+    'lose-sums': () => {
+      const { files } = this.#machine.kernel;
+      for (const name of files.keys()) if (name.endsWith('.sums')) files.delete(name);
+    },
     'lose-state': () => this.#replaceState(null),
     'restore-state': (name) => this.#replaceState(name),
     crash: () => this.#crash(false, true),

@@ -14,7 +14,7 @@
  *   save-state NAME, restore-state NAME          the state directory; the latter begins with a crash
  *   lose-state                                   a crash, after which the state directory is gone
  *   fill-state PAGES, free-state                 other files leave so many pages of its disk free
- *   lose-sums                                    their file is deleted; not in random histories
+ *   lose-sums                                    their file and its copies are deleted; not in random histories
  *   crash, power-cut                             the latter also loses pages that were not flushed
  *   sleep SECONDS
  *   advice N                                     do the Nth thing that `status` advises
