@@ -40,12 +40,15 @@ const FILE = 'seq 1000000 1499999';
 /** The line of the file that is corrupted, three megabytes into it. */
 const LINE = '1400000';
 
-/** The state directory of the mirror `moved` is in /tmp, so each start of the machine has an empty one. */
+/**
+ * The state directory of the mirror `moved` is in /tmp, so each start of the machine has an empty one. It needs
+ * `--size`, because without blkid every byte of the source may be data.
+ */
 const MOVE: Readonly<Record<string, string>> = {
   write: `set -e
 modprobe nbd
 start_commands
-run create moved /dev/vdg /dev/vdh --yes
+run create moved /dev/vdg /dev/vdh --size 7M --yes
 ${ATTACH_MOVED}
 mkfs.ext4 -q -b 4096 -O ^has_journal /dev/mirrorctl/moved
 mount -t ext4 /dev/mirrorctl/moved /r/mnt
