@@ -25,11 +25,20 @@ const PIECE_BYTES = 4 * 1024 * 1024;
 /** What a bad sector makes unreadable. */
 const BLOCK_BYTES = 4096;
 
+/** The files that a link may lead to: those of a mirror, by its uuid, and of a served leg. */
+const TARGET_NAME = /^([0-9a-f-]{36}|leg-.+)\.sums$/;
+
+/**
+ * The target is moved and deleted, so another user must not choose it. Any other link is not followed, and
+ * fails like a file that cannot be opened.
+ */
 export function sumsPath(paths: StatePaths, name: string): string {
   const own = filePath(paths, name, 'sums');
-  const isLink = tryOrNull(() => fs.lstatSync(own, { throwIfNoEntry: false })?.isSymbolicLink());
-  const target = isLink ? tryOrNull(() => fs.readlinkSync(own)) : null;
-  return target === null ? own : path.resolve(paths.stateDir, target);
+  const link = tryOrNull(() => fs.lstatSync(own, { throwIfNoEntry: false }));
+  if (!link?.isSymbolicLink()) return own;
+  const isOurs = [process.geteuid?.(), Number(statOf(paths.stateDir)?.uid)].includes(link.uid);
+  const target = (isOurs && tryOrNull(() => fs.readlinkSync(own))) || '';
+  return TARGET_NAME.test(path.basename(target)) ? path.resolve(paths.stateDir, target) : own;
 }
 
 export const areSumsElsewhere = (paths: StatePaths, name: string): boolean =>
@@ -49,9 +58,19 @@ export function removeSums(paths: StatePaths, name: string): void {
   else removeFile(file);
 }
 
-/** Throws CANNOT_CREATE. A directory is not created, because its disk may not be mounted. */
+/** Throws CANNOT_CREATE or NOT_PERMITTED. A directory is not created, because its disk may not be mounted. */
 export function requireSumsDirectory(directory: string): void {
-  if (statOf(directory)?.isDirectory()) return;
+  const stat = statOf(directory);
+  if (stat?.isDirectory() && [0, process.geteuid?.()].includes(Number(stat.uid))) return;
+  if (stat?.isDirectory()) {
+    const message = `${directory} belongs to user ${stat.uid}, who could replace the checksums`;
+    throw new MirrorError(
+      'NOT_PERMITTED',
+      message,
+      { path: directory },
+      'use a directory of your own',
+    );
+  }
   const message = `the checksums cannot be stored in ${directory}: there is no such directory`;
   const hint = `mount its disk, or create it: mkdir -p ${quoted(directory)}`;
   throw new MirrorError('CANNOT_CREATE', message, { path: directory }, hint);
@@ -65,7 +84,7 @@ export function moveSums(paths: StatePaths, name: string, target: string | null)
   const [own, source] = [filePath(paths, name, 'sums'), sumsPath(paths, name)];
   const next = target ?? own;
   if (next === source) return;
-  requireSumsDirectory(path.dirname(next));
+  if (target !== null) requireSumsDirectory(path.dirname(target));
   const before = statOf(source);
   // Two paths may lead to one directory.
   const isSame = target !== null && isSameFile(before, statOf(target));

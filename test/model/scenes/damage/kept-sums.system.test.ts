@@ -165,6 +165,16 @@ describe('checksums on another disk', () => {
     await expectHealed(summed);
   });
 
+  test('are not any file to which a link leads', async () => {
+    const { mirror, sumsFile } = await stopped();
+    const other = path.join(scratchDirectory(), 'notes');
+    fs.writeFileSync(other, 'text');
+    fs.rmSync(sumsFile);
+    fs.symlinkSync(other, sumsFile);
+    await mirror.do('remove', 'm', '--yes');
+    expect(fs.readFileSync(other, 'utf8')).toBe('text');
+  });
+
   test('are found by an import after the loss of the state directory', async () => {
     const directory = scratchDirectory();
     const summed = await stopped(2, ['--checksums', '--checksums-dir', directory]);
