@@ -52,6 +52,7 @@ import { writeCheckReport } from '../../state-dir/check-file.ts';
 import { TROUBLE } from '../../state-dir/health-file.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { readSums } from '../../state-dir/read-sums.ts';
+import { areSumsElsewhere } from '../../state-dir/sums-place.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { LACKS } from '../../status/leg-problem.ts';
 import { describeRestoredSums } from '../../store/files/restore-sums.ts';
@@ -148,8 +149,10 @@ export async function prepareImport(
       ...mirror.sumsWarnings,
     ],
     apply: async () => {
+      const hadTable = hasOwnTable(paths, name, source.label);
       await storage.apply(writeRecords);
-      await adoptFirstSums(paths, definition, current, copy);
+      const isOlder = !copy?.isLatest && (hadTable || hasOwnTable(paths, name, source.label));
+      await adoptFirstSums(paths, definition, current, isOlder ? null : copy);
     },
   };
 }
@@ -186,6 +189,13 @@ function chooseCopyOf(
 }
 
 /** The table of a server is newer than a copy, unless that has all writes. */
+/** A table on another disk outlasts the state directory. That of the newest activation is ahead of its copies. */
+function hasOwnTable(paths: StatePaths, name: string, newest: LegLabel): boolean {
+  const read = attempt(() => areSumsElsewhere(paths, name) && readSums(paths, name));
+  const header = read.ok && typeof read.value === 'object' ? read.value.header : null;
+  return header?.uuid === newest.mirror && header.activation === newest.activation;
+}
+
 async function adoptFirstSums(
   paths: StatePaths,
   definition: MirrorDefinition,

@@ -68,7 +68,7 @@ export function restoreLostSums(
   const current = legs.filter(({ missesSince }) => missesSince === null);
   const isOwn = ({ header }: ChosenCopy['copy']): boolean => header.mirror === definition.uuid;
   const found = chooseCopy(legs, current, stateFile.generation, isOwn);
-  // What is left of a damaged table is newer than any other copy.
+  // What is left of a damaged table, or may be readable again, is newer than any other copy.
   if (found === null || (!loss.isTotal && !found.isLatest)) return null;
   // After a clean stop, the stamps in the state file show who has written to the legs.
   const chosen = stateFile.open ? found : { ...found, rescued: [] };
@@ -89,7 +89,7 @@ function findLoss(paths: StatePaths, name: string): { reason: string; isTotal: b
     return typeof stored === 'string' ? stored : stored.readTable();
   });
   if (!read.ok)
-    return isOfLaterVersion(read.error) ? null : { reason: read.error.message, isTotal: true };
+    return isOfLaterVersion(read.error) ? null : { reason: read.error.message, isTotal: false };
   const table = read.value;
   if (typeof table === 'string') return { reason: table, isTotal: true };
   const isDamaged = table.isDamaged || table.content.directory.hasLostSectors;

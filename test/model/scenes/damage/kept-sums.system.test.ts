@@ -175,12 +175,17 @@ describe('checksums on another disk', () => {
     expect(fs.readFileSync(other, 'utf8')).toBe('text');
   });
 
-  test('are found by an import after the loss of the state directory', async () => {
+  test('are found by an import after a crash and the loss of the state directory', async () => {
     const directory = scratchDirectory();
     const summed = await stopped(2, ['--checksums', '--checksums-dir', directory]);
-    const { mirror, legs } = summed;
+    const { mirror, legs, data } = summed;
+    // The copies on the legs lack this write.
+    const client = await mirror.serve();
+    await client.write(WRITTEN, changeBlock(data));
+    await client.flush();
+    await mirror.kill();
     fs.rmSync(mirror.stateDir, { recursive: true });
-    corrupt(legs[0]);
+    corrupt(legs[0], WRITTEN);
     await mirror.do('import', 'm', ...legs, '--checksums-dir', directory, '--yes');
     await expectHealed(summed);
   });
