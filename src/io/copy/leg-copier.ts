@@ -30,7 +30,7 @@ import {
 import type { IoError, WriteOperation, ZeroOperation } from '../backend.ts';
 import { areZeroes, FINE_BYTES } from '../block-digests.ts';
 import { SUM_BLOCK_BYTES, sumsOf } from '../block-sums.ts';
-import { FAILED_CHECKSUM, UNDECIDED } from '../syscalls/io-error.ts';
+import { isRejection, UNDECIDED } from '../syscalls/io-error.ts';
 import {
   type CopyAccess,
   type CopyOperation,
@@ -471,7 +471,7 @@ const stopIfRejected =
   (errors: CopyErrors, leg: LegIndex): OnError =>
   (error) => {
     const { spared, isSaved } = errors.job;
-    if (error?.code === FAILED_CHECKSUM && !isSaved && !spared?.includes(leg))
+    if (error && isRejection(error) && !isSaved && !spared?.includes(leg))
       errors.readError ??= { ...error, code: TARGET_FAILS_SUMS };
   };
 

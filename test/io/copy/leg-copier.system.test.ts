@@ -474,9 +474,9 @@ test.each([
 test.each([
   { leg: 0, code: 'ECHECKSUM', manner: {}, stops: FAILS_SUMS },
   { leg: 0, code: 'EUNDECIDED', manner: {}, stops: FAILS_SUMS },
-  { leg: 1, code: 'EUNDECIDED', manner: { compares: true }, stops: FAILS_SUMS },
+  { leg: 1, code: 'EUNDECIDED', manner: { compares: true, isSaved: true }, stops: FAILS_SUMS },
   { leg: 1, code: 'EUNDECIDED', manner: { spared: [legIndex(1)] }, stops: FAILS_SUMS },
-  { leg: 1, code: 'EUNDECIDED', manner: {}, stops: undefined },
+  { leg: 1, code: 'EUNDECIDED', manner: {}, stops: TARGET_FAILS_SUMS },
   { leg: 1, code: 'ECHECKSUM', manner: { compares: true }, stops: TARGET_FAILS_SUMS },
   { leg: 1, code: 'ECHECKSUM', manner: { isUnflushed: true }, stops: TARGET_FAILS_SUMS },
   { leg: 1, code: 'ECHECKSUM', manner: { isSaved: true }, stops: undefined },

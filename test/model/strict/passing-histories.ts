@@ -134,6 +134,8 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'etcd; commit 12k+4k; power-cut all; advice; backup; corrupt a 8k+512; unplug b; commit 9k+512; power-cut host2; boot; commit 9k+512; read 0+48k; audit',
   'zeroes on a new leg are no copy of a later trim':
     'local; corrupt b 11k+512; destroy a; advice; trim 12k+4k',
+  'a resync saves a direct write in a zone that a server had open':
+    'remote; power-cut all; write-directly b 0+4k; boot; fua 4k+4k; power-cut host2; boot; sleep 4',
   'status: needless grade (failover, remote)':
     'remote; commit 31232+8k; power-cut host2; boot; mend; corrupt b 21k+512; stop; failover',
   'good copy: overwritten by corruption (lost system disk)':
