@@ -72,8 +72,8 @@ export class BackupChecker {
       null,
     );
     const { exitCode, stdout, stderr } = await this.#session.finish(command);
-    const doubtful: ByteRanges = JSON.parse(stdout).doubtfulRanges ?? [];
-    if (exitCode !== (doubtful.length === 0 ? EXIT.ok : EXIT.findings))
+    const { doubtfulRanges: doubtful = [], unverifiedRanges = [] } = JSON.parse(stdout);
+    if (exitCode !== (doubtful.length + unverifiedRanges.length === 0 ? EXIT.ok : EXIT.findings))
       throw new Violation('backup', `${stdout}${stderr}`);
     const { bytes, size } = kernel.require('restored');
     kernel.files.delete(`${HOME}/restored`);

@@ -51,11 +51,6 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     history: 'without checksums, recovery saves the right version that loses against rot',
     check: 'saved',
   },
-  'the record needs a free block': {
-    patches: [{ text: 'needed <= before.slotBytes', by: 'false' }],
-    history: 'a leg can fail while the state directory is full',
-    check: 'no service',
-  },
   'a write to a part of a block discards its sum': {
     patches: [NO_MERGES],
     history: 'an unaligned write does not give the rot beside it a checksum',

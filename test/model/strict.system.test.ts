@@ -225,6 +225,12 @@ test.each([
     history: 'local; write 16k+4k; sleep 1; power-cut all a:all; boot; read 16k+4k; wait',
     kind: 'no owner: out-of-sync (crash)',
   },
+  {
+    bug: 'the record needs a free block',
+    patches: [{ text: 'needed <= before.slotBytes', by: 'false' }],
+    history: 'local3; fill host1 0; unplug c; commit 45k+512',
+    kind: 'service: write error (full system disk)',
+  },
 ])('a new kind is reported if $bug', async ({ patches, history, kind }) => {
   const planted = new Machine(plantBugs(PROGRAM, patches));
   expect((await judge(planted, history.split('; '))).kind).toBe(kind);
