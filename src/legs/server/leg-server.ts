@@ -649,7 +649,7 @@ export class LegServer {
       'other data begins another incarnation',
     );
     if (state.life !== this.#state.life) this.#data.hasWritten = false;
-    const isDispensable = differsOnlyInRevision(this.#state, state);
+    const isDispensable = differsOnlyInNotes(this.#state, state);
     this.#state = state;
     try {
       writeServedLeg(paths, name, state);
@@ -661,11 +661,15 @@ export class LegServer {
 
 /**
  * The stored revision always lags behind. An older one only tells the next server less about an etcd
- * that was set back, which the generation in the label also shows.
+ * that was set back, which the generation in the label also shows. Without the move of a stamp, a mirror only
+ * compares the leg.
  */
-function differsOnlyInRevision(before: ServedLeg, next: ServedLeg): boolean {
+function differsOnlyInNotes(before: ServedLeg, next: ServedLeg): boolean {
   const seen = before.seen && { ...before.seen, revision: next.seen?.revision };
-  return isDeepStrictEqual({ ...before, seen }, next);
+  return isDeepStrictEqual(
+    { ...before, seen, labelMove: null },
+    { ...next, seen: next.seen, labelMove: null },
+  );
 }
 
 function legOn(device: OpenDevice, sizeBytes: number, wantsDirect: boolean): RingLeg {

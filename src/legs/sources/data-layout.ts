@@ -15,7 +15,7 @@ import {
 } from '../../core/json-reader.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import { findLvmLabel, readLvm } from '../../forensics/foreign/lvm-volume.ts';
-import { MBR_ENTRIES } from '../../io/identity/boot-sector.ts';
+import { hasPartitions, MBR_ENTRIES } from '../../io/identity/boot-sector.ts';
 import {
   type PoolMember,
   poolMember,
@@ -73,18 +73,9 @@ export function furthestOf<Header extends VolumeHeader>(headers: readonly Header
   return headers.toSorted((one, other) => reach(other) - reach(one))[0] ?? null;
 }
 
-/** True if no file system on the leg can be mounted without a change to its first `headBytes`. */
-export function showsMounts(layouts: readonly DataLayout[], headBytes: number): boolean {
-  const isPlain = (one: VolumeHeader | null): boolean =>
-    one?.type !== 'crypto_LUKS' && one?.type !== 'LVM2_member';
-  return layouts.every(
-    (layout) =>
-      isPlain(layout) &&
-      layout.partitions.every(
-        ({ offset, holds }) => offset + HEAD_BYTES <= headBytes && isPlain(holds),
-      ),
-  );
-}
+/** True if the leg's file systems are further inside, so that mounting one leaves the leg's `head` unchanged. */
+export const hidesMounts = (head: Buffer): boolean =>
+  readLuks(head) !== null || findLvmLabel(head) !== null || hasPartitions(head);
 
 /** `type`: as blkid reports it. The kinds of ext differ only in their features. */
 export function isOfType(header: VolumeHeader, type: string): boolean {

@@ -9,7 +9,8 @@
  *   is not       any                     the same; and only a repair overwrites a leg that stands out
  *
  * A leg is a plain disk, so its owner may have mounted it. The time of an image shows that. For a disk, only
- * its first megabyte does, where file systems note a mount.
+ * its first megabyte does, where file systems note a mount. Under LUKS, LVM or a partition table nothing
+ * does, so the checksums of such a disk are never exact.
  */
 import type { BigIntStats } from 'node:fs';
 import { NO_BYTES } from '../../core/byte-ranges.ts';
@@ -19,7 +20,7 @@ import type { StoredTable } from '../../engine/checksums/stored-table.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { legStamp } from '../../io/identity/leg-identity.ts';
 import type { LegExtent } from '../leg.ts';
-import { findFailingHead } from './failing-head.ts';
+import { findFailingHead, headShowsMounts } from './failing-head.ts';
 import { type CopiedTable, type FoundCopy, findCopy, findImage, tableOf } from './read-copy.ts';
 
 /** A power cut can lose the latest times of modification. */
@@ -62,8 +63,9 @@ export function chooseCopy(
     : current.filter((leg) => standsOut(leg, current, copies, table));
   const areAllWritten = written.length > 0 && written.length === current.length;
   const whole = [{ offset: 0, length: table.layout.sizeBytes }];
+  const isWatched = (leg: LegExtent): boolean => imageStat(leg) !== null || headShowsMounts(leg);
   const doubt =
-    isLatest(copy) && !areAllWritten
+    isLatest(copy) && !areAllWritten && current.every(isWatched)
       ? { undecided: NO_BYTES, isIncomplete: false }
       : { undecided: whole, isIncomplete: true };
   // Images that were only copied have new times, too, but their checksums decide.

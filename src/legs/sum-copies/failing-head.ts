@@ -1,12 +1,23 @@
 /** Verifies the first megabyte of a leg, where most file systems note that they were mounted. */
 import { type ByteRange, unitsOf } from '../../core/byte-ranges.ts';
+import { tryOrNull } from '../../core/errors.ts';
 import { UNKNOWN_SUM } from '../../core/sums.ts';
 import type { StoredTable } from '../../engine/checksums/stored-table.ts';
 import { sumsOf } from '../../io/block-sums.ts';
 import { withReadOnly } from '../../io/open/read-only-file.ts';
 import type { LegExtent } from '../leg.ts';
+import { hidesMounts } from '../sources/data-layout.ts';
 
 export const HEAD_BYTES = 1024 * 1024;
+
+/** False also if the leg cannot be read. */
+export function headShowsMounts({
+  path,
+  offsetBytes,
+}: Pick<LegExtent, 'path' | 'offsetBytes'>): boolean {
+  const head = tryOrNull(() => withReadOnly(path, (file) => file.read(offsetBytes, HEAD_BYTES)));
+  return head !== null && !hidesMounts(Buffer.from(head));
+}
 
 /** The blocks that fail their checksums. Throws like `openReadOnly`. */
 export function findFailingHead(

@@ -144,8 +144,10 @@ async function isFree(
   const read = (at: number, bytes: number): Promise<Buffer> => copy.read(at - offset, bytes);
   const layouts = await readLayouts({ read, sizeBytes: offset, sectorBytes: SECTOR_BYTES });
   if (layouts.some(({ endBytes }) => (endBytes ?? 0) > offset)) return false;
-  // A mirror ends exactly there if it was made to leave the room.
-  if (isOurs || copy.label.sizeBytes === offset) return true;
+  // A mirror ends exactly there if it was made to leave the room. But LUKS does not say where its data ends, so
+  // that may have been cut off by a mirror that has shrunk.
+  const isEndKnown = layouts.every(({ endBytes }) => endBytes !== null);
+  if (isOurs || (copy.label.sizeBytes === offset && isEndKnown)) return true;
   for (const piece of unitsOf(between(0, length), PIECE_BYTES)) {
     const bytes = await copy.read(piece.offset, piece.length);
     if (!bytes.equals(ZEROES.subarray(0, piece.length))) return false;

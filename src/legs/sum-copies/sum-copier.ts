@@ -134,6 +134,7 @@ export class SumCopier {
     if (version === this.#updated.version) return true;
     if (version !== this.#seen.version) this.#seen = { version, sinceMs: now };
     if (!this.#isDue(now) || targets.length === 0) return targets.length === 0;
+    if (targets.some(({ leg }) => this.#legs.get(leg)?.update)) return false;
     await this.#updateAll(targets, version);
     return false;
   }
@@ -147,15 +148,13 @@ export class SumCopier {
   async #updateAll(targets: readonly CopyTarget[], version: string): Promise<void> {
     const [{ signal }, atMs] = [this.#abort, performance.now()];
     const snapshot = this.#takeSnapshot(targets);
-    // A leg whose last update is still running gets another one later.
-    const isBusy = targets.some(({ leg }) => this.#legs.get(leg)?.update);
-    const updated = { version: isBusy ? '' : version, atMs, tookMs: 0 };
+    const updated = { version, atMs, tookMs: 0 };
     this.#updated = updated;
     for (const target of targets) {
       if (snapshot === null || signal.aborted) break;
       await within(TURN_MS, () => this.#update(target, snapshot, false), { ref: false });
     }
-    updated.tookMs = isBusy ? UPDATE_EVERY_MS : performance.now() - atMs;
+    updated.tookMs = performance.now() - atMs;
   }
 
   #takeSnapshot(targets: readonly CopyTarget[]): Snapshot | null {

@@ -2,19 +2,17 @@
  * The state file lists free space that must read as zeroes (engine/free-space/foreign-list.ts). Another program
  * may have stored files there since, so the list is dropped at any sign of that: a leak is better than a loss.
  * Disks have no stamp that outlasts a reboot, so their first bytes show whether they were mounted: by a hash
- * after a deactivation, and by their checksums after a crash. Under LUKS or LVM, or with later partitions,
+ * after a deactivation, and by their checksums after a crash. Under LUKS or LVM, or in partitions,
  * they show nothing, so only a stamp keeps the list.
  */
 
 import { createHash } from 'node:crypto';
-import { expected, tryOrNull } from '../../core/errors.ts';
-import { SECTOR_BYTES } from '../../core/units.ts';
+import { tryOrNull } from '../../core/errors.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import type { ResumedSums } from '../../engine/checksums/resume-sums.ts';
 import { compareStamps, type FoundLeg } from '../../engine/identity/judge-leg.ts';
 import { withReadOnly } from '../../io/open/read-only-file.ts';
-import { readLayouts, showsMounts } from '../../legs/sources/data-layout.ts';
-import { findFailingHead } from '../../legs/sum-copies/failing-head.ts';
+import { findFailingHead, headShowsMounts } from '../../legs/sum-copies/failing-head.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
@@ -29,15 +27,15 @@ export function withHeadHash(stateFile: StateFile, online: readonly number[]): S
   return { ...stateFile, foreign: { ...foreign, headHash: hashHead(local, sizeBytes) } };
 }
 
-export async function withoutOutdatedList(
+export function withoutOutdatedList(
   definition: MirrorDefinition,
   stateFile: StateFile,
   found: readonly (FoundLeg | null)[],
-): Promise<StateFile> {
+): StateFile {
   const { foreign, legs, sizeBytes } = stateFile;
   if (foreign === undefined) return stateFile;
   const local = legs.find((record, leg) => found[leg] && isCompleteHere(record));
-  const isBlind = local !== undefined && !(await headShowsMounts(local, sizeBytes));
+  const isBlind = local !== undefined && !headShowsMounts(local);
   const isWritten = (record: LegRecord, leg: number): boolean => {
     const stamps = compareStamps(record.stamp, found[leg]?.stamp ?? null);
     if (stamps !== 'unknown') return stamps === 'other';
@@ -65,16 +63,6 @@ export function withoutListIfMounted(
 
 const isCompleteHere = ({ path, missesSince }: LegRecord): boolean =>
   missesSince === null && !isNbdUri(path);
-
-async function headShowsMounts(
-  { path, offsetBytes }: LegRecord,
-  sizeBytes: number,
-): Promise<boolean> {
-  const read = async (at: number, length: number): Promise<Buffer> =>
-    Buffer.from(withReadOnly(path, (file) => file.read(offsetBytes + at, length)));
-  const layouts = await readLayouts({ read, sizeBytes, sectorBytes: SECTOR_BYTES }).catch(expected);
-  return Array.isArray(layouts) && showsMounts(layouts, HEAD_PIECES * HEAD_PIECE_BYTES);
-}
 
 function hashHead({ path, offsetBytes }: LegRecord, sizeBytes: number): string | undefined {
   const length = Math.min(sizeBytes, HEAD_PIECES * HEAD_PIECE_BYTES);

@@ -431,8 +431,7 @@ async function completeInput(
   const mayWrite = !(readOnly ?? definition.readOnly) && !request.dryRun;
   const found = withServedUses(paths, definition, await recognizeOpenLegs(definition, available));
   if (stored.stateFile !== null) refuseNewExchange(definition, stored.stateFile, found);
-  const known =
-    stored.stateFile && (await withoutOutdatedList(definition, stored.stateFile, found));
+  const known = stored.stateFile && withoutOutdatedList(definition, stored.stateFile, found);
   const stateFile = known && recordLostData(known, found);
   if (mayWrite && stateFile !== null && stateFile !== stored.stateFile) {
     writeStateFile(paths, definition, stateFile);

@@ -44,8 +44,10 @@ export function withRescuedLegs(
   const [hasCrashed, isAdopted] = [plan.crash?.isLast === true, sums.adoptedBecause !== undefined];
   if (!hasCrashed && !isAdopted) return plan;
   // A log that is accepted leaves no leg intact.
-  const complete = (plan.stateFile?.legs ?? []).flatMap(({ missesSince }, leg) =>
-    missesSince === null && !plan.blank.includes(legIndex(leg)) ? legIndex(leg) : [],
+  const complete = input.definition.legs.flatMap((_, leg) =>
+    (plan.stateFile?.legs[leg]?.missesSince ?? null) === null && !plan.blank.includes(legIndex(leg))
+      ? legIndex(leg)
+      : [],
   );
   const intact = isAdopted && !plan.isNamed ? complete : findIntactLegs(plan);
   const failing = input.definition.legs.map((place, leg) => {

@@ -12,7 +12,7 @@ import type { StatePaths } from '../../state-dir/paths.ts';
 import { readSums } from '../../state-dir/read-sums.ts';
 import { findStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { areSumsElsewhere, sumsPath } from '../../state-dir/sums-place.ts';
-import { moveFile, removeQuietly } from '../../state-dir/write-file.ts';
+import { moveFile, removeQuietly, replaceFile } from '../../state-dir/write-file.ts';
 import { storeAdopted } from './sums-file.ts';
 
 /**
@@ -31,6 +31,8 @@ export function restoreSums(
       ? { ...leg, damage: { ...(leg.damage ?? NO_DAMAGE), isRescued: true } }
       : leg;
   const file = sumsPath(paths, definition.name);
+  // An empty file only holds the space that the copy needs.
+  if (statOf(file)?.size === 0n) replaceFile(file, '');
   try {
     copySums({ stored: chosen, table }, `${file}.copy`);
     moveFile(`${file}.copy`, file);

@@ -5,23 +5,20 @@ import { withHeadHash, withoutOutdatedList } from '../../../src/store/files/fore
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { HOME, stateFileOf } from '../../state-dir/example-definition.ts';
 
-test.each([0, 1])(
-  'free space is not zeroed after leg %i was mounted in another boot',
-  async (leg) => {
-    const directory = scratchDirectory();
-    const legs = ['a', 'b'].map((name) => ({ path: path.join(directory, name), offsetBytes: 0 }));
-    for (const one of legs) fs.writeFileSync(one.path, Buffer.alloc(2 ** 21, 1));
-    const definition = { ...HOME, legs };
-    const foreign = { ranges: [{ offset: 2 ** 24, length: 4096 }] };
-    const stored = withHeadHash(stateFileOf(definition, { foreign }), [0, 1]);
-    const found = legs.map(() => ({ stamp: null }));
-    expect((await withoutOutdatedList(definition, stored, found)).foreign).toMatchObject(foreign);
-    fs.writeFileSync(legs[leg].path, 'mounted', { flag: 'r+' });
-    expect((await withoutOutdatedList(definition, stored, found)).foreign).toBeUndefined();
-  },
-);
+test.each([0, 1])('free space is not zeroed after leg %i was mounted in another boot', (leg) => {
+  const directory = scratchDirectory();
+  const legs = ['a', 'b'].map((name) => ({ path: path.join(directory, name), offsetBytes: 0 }));
+  for (const one of legs) fs.writeFileSync(one.path, Buffer.alloc(2 ** 21, 1));
+  const definition = { ...HOME, legs };
+  const foreign = { ranges: [{ offset: 2 ** 24, length: 4096 }] };
+  const stored = withHeadHash(stateFileOf(definition, { foreign }), [0, 1]);
+  const found = legs.map(() => ({ stamp: null }));
+  expect(withoutOutdatedList(definition, stored, found).foreign).toMatchObject(foreign);
+  fs.writeFileSync(legs[leg].path, 'mounted', { flag: 'r+' });
+  expect(withoutOutdatedList(definition, stored, found).foreign).toBeUndefined();
+});
 
-test('free space under LUKS is not zeroed, because its first bytes would not show a mount', async () => {
+test('free space under LUKS is not zeroed, because its first bytes would not show a mount', () => {
   const legs = [{ path: path.join(scratchDirectory(), 'a'), offsetBytes: 0 }];
   const content = Buffer.alloc(2 ** 21);
   content.write('LUKS\xba\xbe\0\x01', 'latin1');
@@ -29,7 +26,5 @@ test('free space under LUKS is not zeroed, because its first bytes would not sho
   const definition = { ...HOME, legs };
   const foreign = { ranges: [{ offset: 2 ** 24, length: 4096 }] };
   const stored = withHeadHash(stateFileOf(definition, { foreign }), [0]);
-  expect(
-    (await withoutOutdatedList(definition, stored, [{ stamp: null }])).foreign,
-  ).toBeUndefined();
+  expect(withoutOutdatedList(definition, stored, [{ stamp: null }]).foreign).toBeUndefined();
 });

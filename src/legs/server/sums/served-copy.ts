@@ -89,6 +89,7 @@ export class ServedCopy implements Backend {
     // The mirror has shrunk, or another one has begun.
     if (this.#guardedFrom === Infinity && sizeBytes <= (this.position ?? -1))
       [this.#guardedFrom, this.#yielding] = [this.position as number, null];
+    if (sizeBytes > this.#guardedFrom) void this.#yieldRoom();
     this.#offeredBytes = sizeBytes;
     this.#copier.renew();
   }
@@ -112,14 +113,20 @@ export class ServedCopy implements Backend {
   }
 
   #submitToRoom(write: Operation, done: Done): void {
+    void this.#yieldRoom().then(() => this.#leg.submit(write, done));
+  }
+
+  /** Once the label includes the room, even what looks like a copy there is data of the mirror. */
+  async #yieldRoom(): Promise<void> {
     const lengthBytes = this.position as number;
+    const isOurs = (this.#host.label()?.sizeBytes ?? Infinity) <= lengthBytes;
     // Its turn comes after a write of the copy that is still in flight.
-    const erase = () => eraseCopy({ ...this.#host.range(), lengthBytes }, 'given up');
+    const erase = async (): Promise<void> => {
+      if (isOurs) await eraseCopy({ ...this.#host.range(), lengthBytes }, 'given up');
+    };
     this.#yielding ??= this.#copier.without(erase).catch(() => {});
-    void this.#yielding.then(() => {
-      this.#guardedFrom = Infinity;
-      this.#leg.submit(write, done);
-    });
+    await this.#yielding;
+    this.#guardedFrom = Infinity;
   }
 
   #findVersion(): string | null {

@@ -184,6 +184,18 @@ describe.each(KINDS)('on %s', (kind) => {
 });
 
 describe('beside an image', () => {
+  test('an image that was copied and then mounted is not healed', async () => {
+    const { legs } = await stoppedMirror('images');
+    const copies = legs.map((leg) => path.join(scratchDirectory(), path.basename(leg)));
+    for (const [index, leg] of legs.entries()) {
+      for (const end of ['', '.sums']) fs.writeFileSync(copies[index] + end, contentOf(leg + end));
+      Object.assign(fileAt(copies[index]), { attributes: new Map(fileAt(leg).attributes) });
+    }
+    for (const at of [0, FAR]) damage(copies[0], at, block(7));
+    await importElsewhere(...copies);
+    expect(blockOn(copies[0])).toEqual(block(7));
+  });
+
   test('a page that is damaged in one copy is taken from the other', async () => {
     const { legs } = await stoppedMirror('images');
     contentOf(`${legs[0]}.sums`).fill(1, BLOCK, 2 * BLOCK);
@@ -233,7 +245,29 @@ describe('beside an image', () => {
   });
 });
 
+const LUKS = Buffer.from('LUKS\xba\xbe\0\x01'.padEnd(BLOCK, '\0'), 'latin1');
+
 describe('at the end of a disk', () => {
+  test('a single LUKS disk serves what was written to it, which no first megabyte shows', async () => {
+    const { mirror, client, legs } = await mirrorOn('disks');
+    await client.write(0, LUKS);
+    await mirror.do('deactivate', 'm', '--yes');
+    damage(legs[0], FAR, block(7));
+    expect(await read((await importElsewhere(legs[0])).client)).toEqual(block(7));
+  });
+
+  test('LUKS data that a shrink has cut off is not overwritten', async () => {
+    const legs = [newDisk().path, newDisk().path];
+    const { mirror, client } = await activeMirror(legs, '--size', `${DISK_BYTES - BLOCK}`);
+    await client.write(0, LUKS);
+    await client.write(ROOM_AT, block(5));
+    await mirror.do('deactivate', 'm', '--yes');
+    await mirror.do('resize', 'm', `${ROOM_AT}`, '--yes');
+    await mirror.serve();
+    await pass(COPIED_MS);
+    for (const leg of legs) expect(blockOn(leg, ROOM_AT)).toEqual(block(5));
+  });
+
   test('a mirror may grow over the room, and then says that it has no copy', async () => {
     const { mirror, legs } = await mirrorOn('disks');
     expect((await mirror.status()).sizeBytes).toBe(ROOM_AT);
@@ -311,5 +345,20 @@ describe.each(KINDS)('served %s', (kind) => {
     await mirror.do('deactivate', 'm', '--yes');
     for (const server of servers) await server.kill('SIGTERM');
     for (const file of files) expect(contentOf(file).subarray(ROOM_AT, -BLOCK)).toEqual(data);
+  });
+
+  test('a server does not take data of the mirror for its copy', async () => {
+    const { mirror, files, servers } = await servedMirror();
+    await poll(() => copiesOf(mirror)).toEqual(['stored', 'stored']);
+    const data = Buffer.concat([blockOn(files[0], ROOM_AT), block(5), block(6)]);
+    await mirror.do('resize', 'm', `${DISK_BYTES - BLOCK}`, '--yes');
+    await mirror.inSync();
+    await (await mirror.connect()).write(ROOM_AT, data);
+    await mirror.do('deactivate', 'm', '--yes');
+    for (const server of servers) await server.kill('SIGTERM');
+    for (const server of servers) await server.start();
+    await (await mirror.serve()).write(ROOM_AT + 2 * BLOCK, block(6));
+    for (const file of files)
+      expect(contentOf(file).subarray(ROOM_AT, ROOM_AT + data.length)).toEqual(data);
   });
 });
