@@ -1,6 +1,7 @@
 /** Makes space for the labels of a new mirror's disks, or says how the owner can. */
 
 import { type CommandWords, command, formatStep, step } from '../../core/advice.ts';
+import { copyPosition } from '../../io/identity/copy-room.ts';
 import { findLabelObstacle, LABEL_BYTES, labelPosition } from '../../io/identity/label-storage.ts';
 import { peekDevice } from '../../io/open/probe-device.ts';
 import type { ContentLoss } from '../../legs/examine-legs.ts';
@@ -65,14 +66,16 @@ export function adviseOnRoom(
   if (content.type === 'gpt') return adviseOnNewDisk(name, leg.path);
   if (content.usage !== 'filesystem') return null;
   const last = labelPosition(readVolume(volumeAt(leg), (disk) => disk.sizeBytes));
+  // A file system that has to shrink anyway also makes room for the copy of the checksums.
+  const end = dataBytes > last ? copyPosition(last) : last;
   const shrink =
-    dataBytes > last ? commandsToShrink(content.type, leg.path, last - (last % MIB)) : [];
+    dataBytes > last ? commandsToShrink(content.type, leg.path, end - (end % MIB)) : [];
   if (shrink === null) return null;
   const block = [`of=${leg.path}`, `bs=${LABEL_BYTES}`, `seek=${last / LABEL_BYTES}`];
   const commands = [
     ...shrink,
     command`dd if=/dev/zero ${block} count=1 conv=fsync`,
-    ...(sizeBytes > last ? [command`mirrorctl resize ${name} ${last} --yes`] : []),
+    ...(sizeBytes > end ? [command`mirrorctl resize ${name} ${end} --yes`] : []),
   ];
   const sentence = `to make space for a label on ${leg.path}, back it up, and run before the first activation: `;
   return formatStep(step(sentence, ...commands));

@@ -24,10 +24,11 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
       'local; write 30208+512 | 3; unplug a; commit 6k+512; mend; trim 28k+4k | 1; unplug a; mend; unplug b; commit 0+512',
   },
   {
-    kind: 'read: corruption (partial write and missing leg, etcd)',
-    fault: 'After a small write beside corruption while a leg drops out, corrupt data is served.',
-    seed: 926,
+    kind: 'status: safe with stale data (crash and missing leg, etcd)',
+    fault:
+      'A write that a crash has left unanswered replaces a corrupt block, but not its record. The advice then takes a stale version.',
+    seed: 7004,
     history:
-      'etcd; corrupt a 16k+512; unplug b; commit 17k+512; read 0+48k; stop; advice; read 0+48k',
+      'etcd; corrupt b 24k+512; unplug a; commit 25k+512; read 0+48k; commit 28k+512; commit 24k+12k | 5; kill-daemon; advice',
   },
 ];

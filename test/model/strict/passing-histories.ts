@@ -154,4 +154,6 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'local; corrupt a 12800+512; lose-system-disk; boot; backup',
   'status: safe with corruption (lost system disk, etcd)':
     'etcd; commit 28k+4k; lose-system-disk; boot; corrupt a 17k+512; stop',
+  'read: corruption (partial write and missing leg, etcd)':
+    'etcd; corrupt a 16k+512; unplug b; commit 17k+512; read 0+48k; stop; advice; read 0+48k',
 };
