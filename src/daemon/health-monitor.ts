@@ -100,6 +100,8 @@ export class HealthMonitor {
   readonly #turn: CheckTurn;
   readonly #clock: ClockWatch;
   readonly #copies: CopyCounter;
+  /** Of the previous daemon. It is read before this one begins its session. */
+  readonly #hasCrashed: boolean;
   /** If the previous daemon has crashed. It is read before this one writes the history. */
   readonly #lastAliveAt: string | null;
   /** By the monotonic clock: the last alert, or the activation. */
@@ -130,7 +132,8 @@ export class HealthMonitor {
     this.#turn = new CheckTurn(activeStore);
     this.#clock = new ClockWatch(alerts.file);
     this.#copies = new CopyCounter(host.readEvents);
-    this.#lastAliveAt = alerts.file.read().isOpen
+    this.#hasCrashed = alerts.file.isLeftOpen();
+    this.#lastAliveAt = this.#hasCrashed
       ? readLastAlive(activeStore.request.paths, activeStore.table.definition)
       : null;
     activeStore.request.settings.onChange(({ hooks }) => {
@@ -304,8 +307,8 @@ export class HealthMonitor {
     if (this.#phase !== 'starting') return;
     this.#phase = 'serving';
     const { file, hooks } = this.alerts;
-    const { isOpen, firstActiveMs, disks } = file.read();
-    if (isOpen) this.#host.report(crashNotice(this.#lastAliveAt));
+    const { firstActiveMs, disks } = file.read();
+    if (this.#hasCrashed) this.#host.report(crashNotice(this.#lastAliveAt));
     this.incidents.noteClosedAddresses(this.#activeStore.request.closedAddresses);
     file.update({
       isOpen: true,

@@ -65,7 +65,7 @@ export const healthRecord = object({
   firstActiveMs: nullable(count),
   /** Absent unless a record of the mirror is ahead of the clock. */
   clockConflict: optional(clockConflict),
-  /** True while a daemon serves the mirror, and after its crash. */
+  /** True while a daemon serves the mirror, and after its crash. Ask `HealthFile.isLeftOpen` instead. */
   isOpen: flag,
   /** True from an activation, also one that fails, until a deactivation. */
   shouldBeActive: flag,

@@ -174,6 +174,17 @@ export class HealthFile extends FileOrMemory<HealthRecord> {
     super(HEALTH, NO_HEALTH_RECORD, paths, name, isReadOnly);
   }
 
+  /**
+   * True while a daemon serves the mirror, and after its crash. The record decides, because a full disk keeps
+   * this file from being written. A mirror whose log is in etcd has no such fact in its record.
+   */
+  isLeftOpen(): boolean {
+    const definition = findValidDefinition(this.paths, this.name);
+    const isLocal = definition !== null && definition.log.type !== 'etcd';
+    const stateFile = isLocal ? findStateFile(this.paths, definition) : null;
+    return stateFile?.open ?? this.read().isOpen;
+  }
+
   /** `startsAtBoot`: so it should be active, unless it was deactivated since the machine started. */
   shouldBeActive(startsAtBoot: boolean): boolean {
     const { shouldBeActive, deactivatedIn } = this.read();

@@ -51,7 +51,7 @@ export const readSums = (paths: StatePaths, name: string): StoredSums | string =
   readSumsWith(paths, name, versioned(FORMATS.checksums, sumsHeader), [
     step('mount its disk'),
     step(
-      'if that is lost, to begin new checksums: ',
+      'if that is lost, to keep the checksums in the state directory: ',
       command`mirrorctl set ${name} checksums-dir=none`,
     ),
   ]);

@@ -8,6 +8,8 @@
 import { constants, fsyncSync } from 'node:fs';
 import path from 'node:path';
 import { tryOrNull } from '../core/errors.ts';
+import { SUM_BLOCK_BYTES } from '../io/block-sums.ts';
+import type { FreeSpace } from '../io/files/space-floor.ts';
 import { readFreeSpace } from '../io/files/spare-room.ts';
 import { namesIn } from '../io/open/device-holders.ts';
 import { withOpenFile, writeAt } from '../io/syscalls/file-calls.ts';
@@ -61,6 +63,18 @@ export function findSavedFiles(paths: StatePaths, name: string): string[] {
   return files.filter(isOwn).map((file) => path.join(directory, file));
 }
 
+/** The checksums stop growing at the floor, and they protect more. But the first blocks are saved even then. */
+function fits({ freeBytes, floorBytes }: FreeSpace, savedBytes: number, length: number): boolean {
+  const isSmall = savedBytes + length <= floorBytes / 4;
+  return freeBytes - length >= (isSmall ? floorBytes / 64 : 2 * floorBytes);
+}
+
+/** True if the state directory is too full for a single block, so none is healed. */
+export function lacksRoomToSave({ stateDir }: StatePaths): boolean {
+  const space = tryOrNull(() => readFreeSpace(stateDir));
+  return space !== null && !fits(space, 0, TAR_BLOCK_BYTES + SUM_BLOCK_BYTES);
+}
+
 export class SavedFile {
   readonly path: string;
   #sizeBytes = 0;
@@ -80,10 +94,8 @@ export class SavedFile {
     if (this.#sizeBytes + length > (isBulk ? BULK_BYTES_MAX : SAVED_BYTES_MAX)) return false;
     const directory = path.dirname(this.path);
     makeDirectory(directory);
-    const { freeBytes, floorBytes } = writing(this.path, 'write', () => readFreeSpace(directory));
-    // The checksums are given up at the floor, and they protect more. But the first blocks are saved even then.
-    const isSmall = this.#sizeBytes + length <= floorBytes / 4;
-    if (freeBytes - length < (isSmall ? floorBytes / 64 : 2 * floorBytes)) return false;
+    const space = writing(this.path, 'write', () => readFreeSpace(directory));
+    if (!fits(space, this.#sizeBytes, length)) return false;
     const members = Buffer.concat(versions.flatMap((version) => this.#encode(version)));
     if (this.#sizeBytes === 0) replaceFile(this.path, '');
     writing(this.path, 'write', () =>

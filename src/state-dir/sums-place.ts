@@ -4,8 +4,10 @@
  *
  *   copy durable ─▶ NAME.sums leads to it ─▶ the old file is removed
  *
- * A link that leads nowhere means that the disk is missing, so nothing is created there.
+ * A link that leads nowhere means that the disk is missing, so nothing is created there. Until it is back, the
+ * link may lead to an interim file in the state directory.
  */
+import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -25,8 +27,8 @@ const PIECE_BYTES = 4 * 1024 * 1024;
 /** What a bad sector makes unreadable. */
 const BLOCK_BYTES = 4096;
 
-/** The files that a link may lead to: those of a mirror, by its uuid, and of a served leg. */
-const TARGET_NAME = /^([0-9a-f-]{36}|leg-.+)\.sums$/;
+/** The files that a link may lead to: those of a mirror, by its uuid, of a served leg, and interim ones. */
+const TARGET_NAME = /^([0-9a-f-]{36}|leg-.+|interim-[0-9a-f]{16})\.sums$/;
 
 /**
  * The target is moved and deleted, so another user must not choose it. Any other link is not followed, and
@@ -43,6 +45,22 @@ export function sumsPath(paths: StatePaths, name: string): string {
 
 export const areSumsElsewhere = (paths: StatePaths, name: string): boolean =>
   sumsPath(paths, name) !== filePath(paths, name, 'sums');
+
+/** The file that stands in for `target`. Its name tells a missing disk from one that was chosen later. */
+export function interimFor({ stateDir }: StatePaths, target: string): string {
+  const hash = createHash('sha256').update(target).digest('hex').slice(0, 16);
+  return path.resolve(stateDir, `interim-${hash}.sums`);
+}
+
+/** A link within the state directory is relative, so that this can be moved. Throws STATE_WRITE_FAILED. */
+export function linkSums(paths: StatePaths, name: string, target: string): void {
+  const own = filePath(paths, name, 'sums');
+  const isBeside = path.dirname(target) === path.resolve(paths.stateDir);
+  const text = isBeside ? path.basename(target) : target;
+  removeQuietly(`${own}.link`);
+  writing(own, 'write', () => fs.symlinkSync(text, `${own}.link`));
+  moveFile(`${own}.link`, own);
+}
 
 /** Also true if their disk is missing. An empty file only reserves space. */
 export function hasSumsFile(paths: StatePaths, name: string): boolean {
@@ -92,11 +110,7 @@ export function moveSums(paths: StatePaths, name: string, target: string | null)
   else if (target === null) removeFile(own);
   else if (statOf(target) === null) replaceFile(target, '');
   else if (!isSame) markAsCopy(target);
-  if (target !== null) {
-    removeQuietly(`${own}.link`);
-    writing(own, 'write', () => fs.symlinkSync(target, `${own}.link`));
-    moveFile(`${own}.link`, own);
-  }
+  if (target !== null) linkSums(paths, name, target);
   if (source !== own && !isSame) attempt(() => removeFile(source));
 }
 

@@ -40,6 +40,8 @@ export interface DamagedMirror {
   readonly isHealingStopped: boolean;
   /** A leg seems to have been written in a rescue system, so what fails its checksum may be wanted. */
   readonly isRescued: boolean;
+  /** The state directory, if it has no room for the versions that healing must save first. */
+  readonly fullDirectory?: string | null;
   /** The report of the last check. */
   readonly check?: CheckReport | null;
   /** The command without which the repair would not help; null: none. */
@@ -123,9 +125,25 @@ export function adviseOnDamage(mirror: DamagedMirror): Attention | null {
   // With one leg, the advice keeps its version anyway.
   const hasChoice = mirror.legs.length > 1 && wrong !== '' && mirror.beforeRepair === null;
   const mayBeRescued = mirror.isRescued && hasChoice;
-  return mayBeRescued
-    ? withRescue(mirror.name, { status, action: ways })
-    : { status, action: ways };
+  const found = { status, action: ways };
+  return mayBeRescued ? withRescue(mirror.name, found) : withFullDisk(mirror, online, found);
+}
+
+/** Only where a full disk is all that keeps a block from being healed. */
+function withFullDisk(
+  { fullDirectory, hasSums, isHealingStopped }: DamagedMirror,
+  online: readonly LegCopy[],
+  { status, action }: Attention,
+): Attention {
+  const wrong = joinRanges(online.flatMap(({ damage }) => damage.wrong));
+  const healable = withoutBytes(wrong, withoutSureCopy(wrong, online));
+  if (fullDirectory == null || !hasSums || isHealingStopped || healable.length === 0)
+    return { status, action };
+  const [first = step(''), ...rest] = action;
+  return {
+    status: `${status}; healing saves the old version first, but the disk of ${fullDirectory} is full`,
+    action: [step(`free space on that disk; then, ${first.sentence}`, ...first.commands), ...rest],
+  };
 }
 
 /** The record does not say why a server has refused to read. */
@@ -143,7 +161,7 @@ function withRescue(name: string, { status, action }: Attention): Attention {
     command`mirrorctl check ${name} --repair --from LEG`,
   );
   return {
-    status: `${status}; after a crash, that needs your decision`,
+    status: `${status}; that needs your decision`,
     action: [step(unless, ...first.commands), keep, ...rest],
   };
 }

@@ -151,5 +151,20 @@ export function noSumsAttention(name: string, { message, advice }: MirrorError):
   return { status: `there are no stored checksums: ${message}`, action };
 }
 
+/** `file`: where the checksums belong. */
+export function interimSumsAttention(name: string, file: string): Attention {
+  return {
+    status: `the disk of the checksums is missing (${file} was not found), so they are kept in the state directory for now`,
+    action: [
+      step('mount that disk, then: ', ...restartOf(name)),
+      step(
+        'if it is lost, to keep them in the state directory: ',
+        command`mirrorctl set ${name} checksums-dir=none`,
+        ...restartOf(name),
+      ),
+    ],
+  };
+}
+
 /** For errors that no single disk explains. */
 export const CHECK_SHARED_PARTS = 'check the memory, cables, controller and power supply';

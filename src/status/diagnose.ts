@@ -158,7 +158,9 @@ const FINDERS: Readonly<Record<ProblemId, Finder>> = {
   'leg-damaged': anywhere(hasDamage, 'engine', 'plan'),
   'checksums-unwritable': inDaemon(({ engine }) => engine.sums?.failure != null),
   'checksums-unreadable': inDaemon(({ engine }) => engine.sums?.isUnreadable === true),
-  'checksums-missing': inDaemon(({ store }) => store.sumsError != null),
+  'checksums-missing': inDaemon(
+    ({ store }) => store.sumsError != null || store.awaitedSums != null,
+  ),
   'legs-differ': anywhere(
     (seen) => hasMismatch(seen) && (isMismatchCertain(seen) || null),
     'engine',

@@ -185,6 +185,10 @@ export interface StoreStatus {
   readonly stateError: MirrorError | null;
   /** Why a mirror that should have checksums has none. */
   readonly sumsError?: MirrorError | null;
+  /** The file in `checksums-dir`, while its disk is missing and an interim table is in use. */
+  readonly awaitedSums?: string | null;
+  /** See `DamagedMirror`. */
+  readonly fullDirectory?: string | null;
   /** By leg; undefined for a remote one. */
   readonly checksumCopies?: readonly LegStatus['checksumCopy'][];
   /** Why a mirror that should have backups has no eras. */

@@ -214,7 +214,7 @@ function observeLog(
 }
 
 function damagedMirrorIn(
-  { definition, view, check }: DaemonFacts,
+  { definition, view, check, store }: DaemonFacts,
   { damage: { healingStopped, isRescued }, legs, primary, recovery, sums, inSync }: EngineSnapshot,
 ): DamagedMirror {
   // Finding where a leg is in sync takes a pass over all regions.
@@ -235,6 +235,7 @@ function damagedMirrorIn(
     hasServedSums: definition.log.type === 'etcd',
     isHealingStopped: healingStopped,
     isRescued,
+    fullDirectory: store.fullDirectory ?? null,
     beforeRepair: resumeIfPaused(definition.name, recovery),
     legs: legs.map(({ damage, isOffline }, leg) => ({
       path: definition.legs[leg]?.path ?? '',

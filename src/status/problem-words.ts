@@ -15,7 +15,12 @@ import { lostAttention } from './bytes-problem.ts';
 import { adviseOnRisks } from './cluster-risks.ts';
 import { actionForSilentDaemon } from './daemon-problem.ts';
 import { whileLegIsAway } from './damage-advice.ts';
-import { noSumsAttention, sumsFailedAttention, unreadableSumsAttention } from './damage-problem.ts';
+import {
+  interimSumsAttention,
+  noSumsAttention,
+  sumsFailedAttention,
+  unreadableSumsAttention,
+} from './damage-problem.ts';
 import { frozenMountAttention } from './freeze-problem.ts';
 import { unverifiedAttention } from './graded-blocks.ts';
 import { adviseOnHeldLeg, withHeldLegs } from './held-legs.ts';
@@ -276,12 +281,18 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
     describe: ofDaemon(({ definition }) => unreadableSumsAttention(definition.name)),
   },
   'checksums-missing': {
-    meaning: 'The mirror should have checksums, but runs without them.',
+    meaning: 'The mirror should have checksums, but runs without them, or without their disk.',
     headline: 'The checksums are missing',
     step: 'remove the cause, then compute them again',
-    describe: ofDaemon(({ definition, store }) =>
-      store.sumsError == null ? null : noSumsAttention(definition.name, store.sumsError),
-    ),
+    describe: ofDaemon(({ definition, store: { sumsError, awaitedSums } }) => {
+      if (sumsError != null) return noSumsAttention(definition.name, sumsError);
+      if (awaitedSums == null) return null;
+      return {
+        ...interimSumsAttention(definition.name, awaitedSums),
+        headline: 'The disk of the checksums is missing',
+        step: 'mount it, then restart the mirror',
+      };
+    }),
   },
   'legs-differ': {
     meaning: 'A check has found that the legs differ, and no record says which one is wrong.',

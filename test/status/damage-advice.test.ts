@@ -44,6 +44,16 @@ test('legs without damage need no advice', () => {
   expect(advise({}, {})).toBeNull();
 });
 
+test('a leg that was written directly needs a decision, but is no sign of a crash', () => {
+  const found = adviseOnDamage({ ...mirrorWith([{ wrong: blocksIn(1) }, {}]), isRescued: true });
+  expect(found.status).toMatch(/on 0.img; that needs your decision$/);
+});
+
+test('a full disk is not blamed for a block that no leg could heal', () => {
+  const mirror = mirrorWith([{ wrong: blocksIn(1) }, { wrong: blocksIn(1) }]);
+  expect(adviseOnDamage({ ...mirror, fullDirectory: '/state' })).toEqual(adviseOnDamage(mirror));
+});
+
 test('while a block can be healed, --from is not offered', () => {
   expect(advise({ wrong: blocksIn(1, 5) }, { wrong: blocksIn(1) })?.action).toBe(REPAIR);
 });

@@ -231,7 +231,7 @@ export async function sendDueAlerts(
   if (file.shouldBeActive(startsAtBoot)) file.update({ shouldBeActive: true });
   const status = file.read().shouldBeActive ? await readStatus(mirror).catch(expected) : null;
   // Read again, because a deactivation may have been in progress.
-  const { shouldBeActive, isOpen } = file.read();
+  const [{ shouldBeActive }, isOpen] = [file.read(), file.isLeftOpen()];
   const missing = status && shouldBeActive ? explainMissingDaemon(mirror, status, isOpen) : null;
   const condition = missing ?? (await lookAsStandby(mirror, file));
   return (condition && (await sendIfDue(mirror, alerts, condition))) ?? (await alerts.retry());

@@ -20,7 +20,7 @@ export function accountsOf(mirror: MirrorAccess, recent: readonly EngineEvent[])
   const { paths, name } = mirror;
   const first = recent[0]?.number ?? Infinity;
   const earlier = readAllEvents(paths, name).events.filter(({ number }) => number < first);
-  const hasCrashed = new HealthFile(paths, name, true).read().isOpen && !mirror.isActiveHere();
+  const hasCrashed = new HealthFile(paths, name, true).isLeftOpen() && !mirror.isActiveHere();
   const at = hasCrashed ? tryOrNull(() => readLastAlive(paths, readDefinition(paths, name))) : null;
   const unreported = hasCrashed ? { at, text: crashNotice(at).text } : undefined;
   return foldAccounts([...earlier, ...recent], unreported).map((account) => ({

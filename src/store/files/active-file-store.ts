@@ -33,6 +33,7 @@ import { COUNTERS } from '../../schema/status/engine-counters.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { type BackupFile, TroubleFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
+import { lacksRoomToSave } from '../../state-dir/saved-file.ts';
 import { recordDamage } from '../../state-dir/state-file.ts';
 import { type EngineSnapshot, NOTHING_TO_ADD, type StoreStatus } from '../../status/observation.ts';
 import { ActiveChanges } from './change-active.ts';
@@ -246,6 +247,8 @@ export class ActiveFileStore implements ActiveStore {
   async readStatus(): Promise<StoreStatus> {
     this.#files.retryWrite();
     this.#reportWriteError();
+    const { paths, stateFile } = this.#files;
+    const isCorrupt = stateFile.legs.some(({ damage }) => (damage?.wrong.length ?? 0) > 0);
     return {
       ...NOTHING_TO_ADD,
       stateError: this.#files.writeError,
@@ -255,6 +258,8 @@ export class ActiveFileStore implements ActiveStore {
         isFormerCopy ? [leg] : [],
       ),
       sumsError: this.#files.sums.findProblem(),
+      awaitedSums: this.#files.sums.findAwaitedFile(),
+      fullDirectory: isCorrupt && lacksRoomToSave(paths) ? paths.stateDir : null,
       checksumCopies: this.#files.copies.describe(),
       changesError: this.#files.changes.error,
     };

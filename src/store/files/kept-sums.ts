@@ -9,6 +9,7 @@ import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import { chooseJournalBytes } from '../../engine/checksums/journal/replay.ts';
 import { findRoom } from '../../io/files/spare-room.ts';
+import { statOf } from '../../io/identity/device-identity.ts';
 import type { SumsStart } from '../../legs/sums-io.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isOfFullDisk } from '../../state-dir/file-errors.ts';
@@ -16,11 +17,13 @@ import { TroubleFile } from '../../state-dir/health-file.ts';
 import { hasSumsFile, sumsPath } from '../../state-dir/sums-place.ts';
 import { KeptFile } from './kept-file.ts';
 import { restoreLostSums } from './restore-sums.ts';
-import { placeSums, SUMS_FILE, type SumsContent } from './sums-file.ts';
+import { isInterim, placeSums, SUMS_FILE, type SumsContent, sumsFileIn } from './sums-file.ts';
 
 export class KeptSums extends KeptFile<SumsStart, SumsContent> {
   readonly #request: ActivationRequest;
   readonly #isReadOnly: boolean;
+  /** The file in `checksums-dir`, if it was missing at the start. */
+  readonly #absent: string | null;
 
   /** Moves the file first, if its setting has changed. */
   constructor(request: ActivationRequest, definition: MirrorDefinition, isReadOnly: boolean) {
@@ -28,9 +31,17 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
     super(SUMS_FILE, paths, name, isReadOnly, () => settings.current.checksums);
     this.#request = request;
     this.#isReadOnly = isReadOnly;
+    const target = sumsFileIn(settings.current['checksums-dir'], definition);
+    this.#absent = target !== null && statOf(target) === null ? target : null;
     if (isReadOnly || dryRun) return;
     const moved = attempt(() => placeSums(paths, definition, settings.current['checksums-dir']));
     if (!moved.ok) this.notes.push(`${name}: the checksums are not moved: ${moved.error.message}`);
+  }
+
+  /** The file on a missing disk for which an interim table is in use; null: there is none. */
+  findAwaitedFile(): string | null {
+    const { paths, name } = this.#request;
+    return this.isInUse && isInterim(paths, name, this.#absent) ? this.#absent : null;
   }
 
   /** Between `plan` and `open`: the stored checksums lack no flushed write. */
@@ -52,7 +63,8 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
   ): Input {
     const [{ paths, settings, dryRun }, { definition, stateFile }] = [this.#request, input];
     if (this.#isReadOnly || dryRun || !settings.current.checksums || !stateFile) return input;
-    const restored = restoreLostSums(paths, definition, stateFile, missing);
+    const directory = settings.current['checksums-dir'];
+    const restored = restoreLostSums(paths, definition, stateFile, missing, directory);
     if (restored === null) return input;
     this.notes.push(restored.note);
     return { ...input, stateFile: restored.stateFile };

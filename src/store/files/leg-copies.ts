@@ -32,7 +32,7 @@ export class LegCopies {
   readonly copier: SumCopier;
   readonly #files: MirrorFiles;
   #report: StoreHost['report'] = () => {};
-  #found: (ChecksumCopy | undefined)[] | null = null;
+  readonly #found = new WeakMap<ActiveTable, (ChecksumCopy | undefined)[]>();
 
   constructor(files: MirrorFiles) {
     this.#files = files;
@@ -56,20 +56,24 @@ export class LegCopies {
 
   /** By leg. Undefined for a remote one, whose server keeps its copy. */
   describe(): (ChecksumCopy | undefined)[] {
-    const { table, stateFile, isReadOnly } = this.#files;
-    if (isReadOnly) return this.#asFound();
+    const { table, stateFile, isReadOnly, sums } = this.#files;
+    if (isReadOnly || sums.error !== null) return this.#asFound();
     return stateFile.legs.map(({ uuid }, leg) =>
       table.devices[leg]?.kind === 'remote' ? undefined : this.copier.statusOf(uuid),
     );
   }
 
-  /** A read-only mirror changes no copy, so its legs are read only once. */
+  /** A mirror that is read-only or lacks its checksums changes no copy, so its legs are read only once. */
   #asFound(): (ChecksumCopy | undefined)[] {
-    const { legs, sizeBytes } = this.#files.table.definition;
-    this.#found ??= legs.map((place, leg) =>
-      this.#files.isAbsent(leg) ? undefined : describeCopy({ ...place, lengthBytes: sizeBytes }),
-    );
-    return this.#found;
+    const { table } = this.#files;
+    const { legs, sizeBytes } = table.definition;
+    const found =
+      this.#found.get(table) ??
+      legs.map((place, leg) =>
+        this.#files.isAbsent(leg) ? undefined : describeCopy({ ...place, lengthBytes: sizeBytes }),
+      );
+    this.#found.set(table, found);
+    return found;
   }
 
   /** For a mirror whose checksums were switched off. A copy that stays is only never used. */

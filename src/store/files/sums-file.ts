@@ -3,9 +3,11 @@
 import path from 'node:path';
 import { type ByteRanges, commonBytes, NO_BYTES } from '../../core/byte-ranges.ts';
 import { attempt } from '../../core/errors.ts';
+import { FORMATS } from '../../core/format-versions.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import type { Doubt, ResumedSums, SumsFacts } from '../../engine/checksums/resume-sums.ts';
 import {
+  isOfLastActivation,
   NO_DOUBT,
   OF_IMPORT,
   resizeSums,
@@ -14,17 +16,27 @@ import {
 } from '../../engine/checksums/resume-sums.ts';
 import { StoredTable } from '../../engine/checksums/stored-table.ts';
 import { crc32 } from '../../io/block-sums.ts';
+import { statOf } from '../../io/identity/device-identity.ts';
 import type { SumsStart } from '../../legs/sums-io.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
 import { refuseUnfit } from '../../schema/settings/setting-rules.ts';
-import { SUMS_SCHEMA, type SumsHeader } from '../../schema/sums-header.ts';
+import { SUMS_SCHEMA, type SumsHeader, sumsHeader } from '../../schema/sums-header.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { newLayout, readSums } from '../../state-dir/read-sums.ts';
-import { writeSideFile } from '../../state-dir/side-file.ts';
-import { writeStateFile } from '../../state-dir/state-file.ts';
-import { moveSums, removeSums, sumsPath } from '../../state-dir/sums-place.ts';
+import { readSideFile, writeSideFile } from '../../state-dir/side-file.ts';
+import { findStateFile, writeStateFile } from '../../state-dir/state-file.ts';
+import {
+  interimFor,
+  linkSums,
+  moveSums,
+  removeSums,
+  requireSumsDirectory,
+  sumsPath,
+} from '../../state-dir/sums-place.ts';
 import { hasDisk, withReservation } from '../../state-dir/sums-space.ts';
+import { removeQuietly, replaceFile } from '../../state-dir/write-file.ts';
+import { versioned } from '../../upgrade/versioned.ts';
 import { type FileContent, type FileKind, isEmpty } from './kept-file.ts';
 import { isLogRestored } from './restored-log.ts';
 
@@ -99,13 +111,35 @@ export function storeAdopted(
 export const sumsFileIn = (directory: string | null, { uuid }: MirrorDefinition): string | null =>
   directory === null ? null : path.join(directory, `${uuid}.sums`);
 
-/** As `moveSums`. */
+/** As `moveSums`, but an interim table stays until the disk of `directory` is back. */
 export function placeSums(
   paths: StatePaths,
   definition: MirrorDefinition,
   directory: string | null,
 ): void {
-  moveSums(paths, definition.name, sumsFileIn(directory, definition));
+  const target = sumsFileIn(directory, definition);
+  if (!isInterim(paths, definition.name, target)) moveSums(paths, definition.name, target);
+  else if (target !== null && statOf(target) !== null) endInterim(paths, definition, target);
+}
+
+/** True if the table in use stands in for `target`, whose disk was missing at a start. */
+export const isInterim = (paths: StatePaths, name: string, target: string | null): boolean =>
+  target !== null && sumsPath(paths, name) === interimFor(paths, target);
+
+/** Keeps the newer of the two tables. That is `target` only if the mirror has not run without it after all. */
+function endInterim(paths: StatePaths, definition: MirrorDefinition, target: string): void {
+  const [{ name }, stateFile] = [definition, findStateFile(paths, definition)];
+  requireSumsDirectory(path.dirname(target));
+  const returned = readSideFile(target, versioned(FORMATS.checksums, sumsHeader));
+  if (typeof returned !== 'string' && stateFile && isOfLastActivation(returned.header, stateFile)) {
+    linkSums(paths, name, target);
+    removeQuietly(interimFor(paths, target));
+    return;
+  }
+  const interim = attempt(() => readSums(paths, name));
+  // The disk may have no room for both.
+  if (interim.ok && typeof interim.value !== 'string') replaceFile(target, '');
+  moveSums(paths, name, target);
 }
 
 export interface SumsContent

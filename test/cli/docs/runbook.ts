@@ -97,6 +97,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
     remedy: 'Repeat the `backup rollback` that `status` prints, or roll back to another backup.',
   },
   'checksums-missing': {
+    says: ['The disk of the checksums is missing'],
     remedy: 'Remove the cause that `status` names, then run the commands that it prints.',
   },
   'backups-failed': {

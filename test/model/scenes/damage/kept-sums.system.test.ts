@@ -147,20 +147,67 @@ describe('checksums on another disk', () => {
     expect(filesIn(directory)).toEqual([]);
   });
 
-  test('are left out while that is missing, and count again afterwards', async () => {
+  /** The disk is unmounted, which leaves an empty directory. `remount` brings it back. */
+  async function withoutDisk() {
     const directory = scratchDirectory();
     const summed = await stopped(2, ['--checksums', '--checksums-dir', directory]);
-    const { mirror, legs, data } = summed;
     fs.renameSync(directory, `${directory}.away`);
     fs.mkdirSync(directory);
+    const remount = (): void => {
+      fs.rmdirSync(directory);
+      fs.renameSync(`${directory}.away`, directory);
+    };
+    return { ...summed, directory, remount };
+  }
+
+  const interimFiles = ({ stateDir }: ModelMirror): string[] =>
+    filesIn(stateDir).filter((file) => file.startsWith('interim-'));
+
+  test('come from a leg while that is missing, or after its loss', async () => {
+    const summed = await withoutDisk();
+    const { mirror, legs, directory } = summed;
+    for (const at of [CORRUPT, WRITTEN]) {
+      corrupt(legs[0], at);
+      await expectHealed(summed);
+      const { problems, attention } = await mirror.status();
+      expect([problems, filesIn(directory)]).toEqual([['checksums-missing', 'blocks-healed'], []]);
+      expect(attention.status).toContain('the disk of the checksums is missing');
+      await mirror.do('deactivate', 'm', '--yes');
+    }
+    await mirror.do('set', 'm', 'checksums-dir=none');
+    corrupt(legs[0]);
+    await expectHealed(summed);
+    expect((await mirror.status()).problems).toEqual(['blocks-healed']);
+    expect(interimFiles(mirror)).toEqual([]);
+  });
+
+  test('replace the outdated ones when it is back, so a lost write is healed', async () => {
+    const summed = await withoutDisk();
+    const { mirror, legs, data, directory } = summed;
+    const old = Buffer.from(data.subarray(WRITTEN, WRITTEN + BLOCK));
+    await (await mirror.serve()).write(WRITTEN, changeBlock(data));
+    await mirror.do('deactivate', 'm', '--yes');
+    fileAt(legs[0]).bytes.set(old, WRITTEN);
+    summed.remount();
+    await expectHealed(summed);
+    expect((await mirror.status()).problems).toEqual(['blocks-healed']);
+    expect(interimFiles(mirror)).toEqual([]);
+    expect(filesIn(directory)).toHaveLength(1);
+  });
+
+  test('are left out while that is missing and nothing else has room, and count again afterwards', async () => {
+    const summed = await withoutDisk();
+    const { mirror, legs, data, directory } = summed;
+    limitSpace(mirror.stateDir, 16);
     const client = await mirror.serve();
     await client.write(WRITTEN, changeBlock(data));
-    const { problems, attention } = await mirror.status();
+    const { problems, attention, checksumsSurviveSystemDisk } = await mirror.status();
     expect([problems, filesIn(directory)]).toEqual([['checksums-missing'], []]);
     expect(attention.action).toContain('mount its disk');
+    expect(checksumsSurviveSystemDisk).toBe(true);
     await mirror.do('deactivate', 'm', '--yes');
-    fs.rmdirSync(directory);
-    fs.renameSync(`${directory}.away`, directory);
+    limitSpace(mirror.stateDir, null);
+    summed.remount();
     corrupt(legs[0]);
     await expectHealed(summed);
   });
@@ -188,6 +235,36 @@ describe('checksums on another disk', () => {
     corrupt(legs[0], WRITTEN);
     await mirror.do('import', 'm', ...legs, '--checksums-dir', directory, '--yes');
     await expectHealed(summed);
+  });
+});
+
+describe('a full system disk', () => {
+  test.each([
+    ['stop', false],
+    ['crash', true],
+  ])('does not change whether a %s is reported as a crash', async (_, isCrash) => {
+    const { mirror } = await stopped();
+    if (isCrash) limitSpace(mirror.stateDir, 0);
+    await mirror.activate();
+    limitSpace(mirror.stateDir, 0);
+    await (isCrash ? mirror.kill() : mirror.do('deactivate', 'm', '--yes'));
+    limitSpace(mirror.stateDir, null);
+    await mirror.activate();
+    expect((await mirror.do('events', 'm')).includes('was not deactivated')).toBe(isCrash);
+  });
+
+  test('is named as the reason why a block is not healed', async () => {
+    const { mirror, client, legs, data } = await summedMirror(2);
+    const directories = [mirror.stateDir, path.join(mirror.stateDir, 'saved')];
+    fs.mkdirSync(directories[1], { recursive: true });
+    for (const directory of directories) limitSpace(directory, 0);
+    corrupt(legs[0]);
+    expect(data.equals(await client.read(0, SIZE))).toBe(true);
+    await poll(async () => (await mirror.status()).attention.status).toMatch(/repaired.* is full/);
+    expect((await mirror.status()).attention.action).toMatch(/^free space .* check m --repair/);
+    for (const directory of directories) limitSpace(directory, null);
+    await mirror.run('check', 'm', '--repair', '--yes');
+    expect(fs.readFileSync(legs[0]).equals(data)).toBe(true);
   });
 });
 
