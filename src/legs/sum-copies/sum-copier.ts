@@ -5,6 +5,7 @@
  * Only a change of the checksums or of the legs causes an update, so an idle mirror wakes no disk.
  */
 import { attempt } from '../../core/errors.ts';
+import { DISK_FILLED } from '../../io/identity/label-storage.ts';
 import type { Idleness } from '../../io/idleness.ts';
 import { formatCause } from '../../io/syscalls/io-error.ts';
 import { sleep, within } from '../../io/timers.ts';
@@ -15,7 +16,7 @@ import {
   STORED_COPY,
 } from '../../schema/sums-copy.ts';
 import { type CopyTarget, openCopy, ROOM_IN_USE } from './open-copy.ts';
-import { type CopySource, updateCopy } from './update-copy.ts';
+import { type CopySource, fitsRoom, updateCopy } from './update-copy.ts';
 
 const LOOK_EVERY_MS = 1_000;
 const UPDATE_EVERY_MS = 300_000;
@@ -199,6 +200,11 @@ export class SumCopier {
     const open = await openCopy(target, signal);
     if (typeof open === 'string') {
       copy.status = noRoomForCopy(open);
+      return;
+    }
+    if (!fitsRoom(open, snapshot)) {
+      copy.status = noRoomForCopy(DISK_FILLED);
+      await open.close();
       return;
     }
     const copiedEnd = copied !== null && copied.table === table ? copied.end : 0;

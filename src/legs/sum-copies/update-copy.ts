@@ -6,7 +6,6 @@ import fs from 'node:fs';
 import { promisify } from 'node:util';
 import { endOf } from '../../core/byte-ranges.ts';
 import { FORMATS } from '../../core/format-versions.ts';
-import { invariant } from '../../core/invariant.ts';
 import { UNKNOWN_SUM, ZERO_SUM } from '../../core/sums.ts';
 import type { SumContent } from '../../engine/checksums/sum-content.ts';
 import {
@@ -56,6 +55,10 @@ interface Run {
   readonly first: number;
   end: number;
 }
+
+/** The room of a disk is measured for pages of the usual size. */
+export const fitsRoom = ({ room }: OpenCopy, { content }: CopySource): boolean =>
+  'file' in room || endOf(directoryOfCopy(content.layout)) <= room.length;
 
 /** Writes nothing if the copy is up to date. Rejects as Node.js does. */
 export async function updateCopy(
@@ -109,7 +112,6 @@ async function begin(
   header: CopyHeader,
 ): Promise<SumDirectory> {
   const place = directoryOfCopy(content.layout);
-  invariant('file' in copy.room || endOf(place) <= copy.room.length, 'a copy fits its room');
   await copy.clear(place.offset, place.length);
   await writeHeader(copy, { ...header, isComplete: false });
   return new SumDirectory(content.layout, crc32);
