@@ -129,7 +129,9 @@ function replayCrash(stored: StoredSums, facts: FoundFacts, plan: SumsPlan): Res
   if (undecided.length === 0) return { table, doubt: NO_DOUBT };
   const isIncomplete =
     table.isDamaged || unjournaled.length > 0 || stateFile?.isIncomplete === true;
-  return { table, doubt: { undecided, isIncomplete, isOutdated: stateFile?.isOutdated } };
+  // The crashed session has written blocks with checksums, and their corruption must not pass without a grade.
+  const isOutdated = stateFile?.isOutdated && !stateFile.open;
+  return { table, doubt: { undecided, isIncomplete, isOutdated } };
 }
 
 /** Null: the table is current. */
