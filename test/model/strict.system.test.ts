@@ -143,7 +143,7 @@ test.each([
       },
     ],
     history:
-      'local; commit 16k+4k; commit 20k+4k; lose-write a 16k+4k; kill-daemon; destroy b; mend; read 0+48k',
+      'local; commit 16k+4k; sleep 1; commit 20k+4k; lose-write a 16k+4k; kill-daemon; destroy b; mend; read 0+48k',
     kind: 'status: safe with lost write (crash and missing leg)',
   },
   {
@@ -153,6 +153,8 @@ test.each([
         text: 'upToDate: isUndecided && hasSum ? union(current, evidence.witnesses) : current',
         by: 'upToDate: evidence.legs',
       },
+      // Otherwise the block would be named as interrupted.
+      { text: /if \(shared\?\.age === \S+ && !block.isIncomplete\)/, by: 'if (false)' },
     ],
     history:
       'local3; unplug b; unplug c; commit 16k+4k; write 16k+4k; sleep 1; power-cut all a:all; plug b; plug c; boot; read 0+48k',

@@ -241,7 +241,8 @@ test('after a crash, the prompts about undecided blocks do not name free space',
   const expectOnlyData = async (): Promise<void> => {
     for (const line of ['leg remove m 1', 'set m checksums=off']) {
       const { stderr } = await mirror.run(...line.split(' '));
-      expect(stderr, line).toMatch(/only \/dev\/sdb may have the right data of \d\d KiB/);
+      // Four regions have data.
+      expect(stderr, line).toMatch(/only \/dev\/sdb may have the right data of (\d\d|128) KiB/);
     }
   };
   await expectOnlyData();
