@@ -184,8 +184,9 @@ testUnless(noFreezing)('a served leg that hangs across a restart returns by itse
 });
 
 /** An active mirror with direct I/O, whose leg 1 answers reads and flushes, but no more writes. */
-async function serveWithHangingWrites() {
+async function serveWithHangingWrites(checksums = 'on') {
   const { mirror } = await createMirror(false, hangingOnWrites);
+  await mirror.do('set', 'm', `checksums=${checksums}`, '--yes');
   const client = await mirror.serve([], '--direct', '--io-timeout', '2');
   await mirror.inSync();
   const hangs = path.join(mirror.directory, 'hangs');
@@ -207,7 +208,8 @@ testUnless(noDisk)('a label that cannot be written does not stop the mirror', as
 testUnless(noDisk)(
   'a resize fails if a label cannot be moved, and the mirror goes on',
   async () => {
-    const { mirror, client } = await serveWithHangingWrites();
+    // The copy of the checksums would be erased first, and show that the disk hangs.
+    const { mirror, client } = await serveWithHangingWrites('off');
     // The mirror would fill the disk, so its label must be erased.
     expect((await mirror.run('resize', 'm', '16M', '--grow-legs', '--yes')).stderr).toContain(
       'cannot move the label',

@@ -3,11 +3,12 @@
  * no file is written until an activation with `--read-write`.
  */
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import fs, { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { lvmImage } from '../../forensics/log/lvm-fixtures.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { recordFile, storedState } from '../../stored-record.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
 import { KIB, MIB, type ScratchMirror } from '../support/scratch-mirror.ts';
 
@@ -90,13 +91,18 @@ test('an imported mirror is served, and no file of it is written', async () => {
   ]) {
     expect(await mirror.run(...words)).toMatchObject({ exitCode: 77 });
   }
+  expect(everything(mirror)).toEqual(before);
+  // The record takes the report of a check, but its state stays.
+  const state = storedState(fs, mirror.stateDir);
   const { tally } = JSON.parse((await mirror.run('check', 'm', '--json')).stdout);
   expect(tally).toMatchObject({ compared: 93, different: 0 });
   expect(await mirror.run('check', 'm', '--repair', '--from', '0', '--yes')).toMatchObject({
     exitCode: 77,
   });
   await mirror.do('deactivate', 'm');
-  expect(everything(mirror)).toEqual(before);
+  const isNoRecord = ({ file }) => file !== recordFile(mirror.stateDir);
+  expect(everything(mirror).filter(isNoRecord)).toEqual(before.filter(isNoRecord));
+  expect(storedState(fs, mirror.stateDir)).toEqual(state);
 });
 
 test('another leg becomes the primary of a read-only mirror when the primary fails, and no file is written', async () => {

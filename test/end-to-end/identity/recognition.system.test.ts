@@ -19,7 +19,7 @@ const NEW = 0xaa;
 
 async function newMirror(legs: readonly string[], directory: string): Promise<ScratchMirror> {
   const mirror = new InProcessMirror(directory, legs);
-  await mirror.do('create', 'm', ...legs, '--region-size', '512k', '--nosync');
+  await mirror.do('create', 'm', ...legs, '--size', `${SIZE}`, '--region-size', '512k', '--nosync');
   await mirror.activate();
   await mirror.do('deactivate', 'm');
   return mirror;
