@@ -38,15 +38,16 @@ test('a crash after an activation that could not open the sums', async () => {
 });
 
 test('a crash after a change of the legs while the sums could not be stored', async ({ skip }) => {
-  const { mirror } = await summedMirror(2);
+  const { mirror } = await summedMirror(2, ['--checksums', '--size', '4G']);
   await mirror.do('deactivate', 'm', '--yes');
   needOneDaemonProcess();
   const client = await mirror.serve();
-  // Only the first block of each file can be written.
-  const limit = ['--pid', String((await mirror.status()).pid), `--fsize=${BLOCK}`];
+  // The record ends before this limit, and the journal of the checksums begins behind it.
+  const limit = ['--pid', String((await mirror.status()).pid), `--fsize=${2 * MIB}`];
   skip((await execa('prlimit', limit, { reject: false })).failed, 'needs prlimit');
   await client.write(0, NEWER);
   await sweep(mirror);
+  expect((await mirror.status()).problems).toContain('checksums-unwritable');
   await mirror.kill();
   await expectNewer(mirror);
 });
