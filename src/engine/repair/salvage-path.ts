@@ -435,7 +435,9 @@ export class SalvagePath {
     const chosen = commonBytes(choice.ranges, unread);
     const blocks = this.#state.blocksOf(chosen);
     const sources = intersection(current, maskOfLegs(this.#sourcesOf(job.region)));
-    const rewritten = yield* takeRewritten(blocks, sources, targets, this.#state.sectorBytes);
+    // The chosen leg gets these sectors, too, because a bad one among them would hide the rest of its block.
+    const all = union(targets, maskOf(choice.leg));
+    const rewritten = yield* takeRewritten(blocks, sources, all, this.#state.sectorBytes);
     if (rewritten === null) return { missing: unread, isCertain: false };
     for (const part of rewritten) damage.remove(part, without(current, job.failedTargets));
     let remainder: Remainder = { missing: withoutBytes(unread, rewritten), isCertain: true };

@@ -119,8 +119,17 @@ describe('checksums that may be older than the data', () => {
     const { mirror, legs, data } = summed;
     for (const leg of legs) damage(leg, WRITTEN, changeBlock(data));
     await mirror.activate('--source', '0', '--yes', '--throttle', '16k/s');
-    await mirror.kill();
+    await mirror.do('deactivate', 'm', '--yes');
     await expectHealed(summed);
+  });
+
+  test('name the changes of a source as unverified if a crash interrupts its resync', async () => {
+    const { mirror, legs, data } = await stopped();
+    for (const leg of legs) damage(leg, WRITTEN, changeBlock(data));
+    await mirror.activate('--source', '0', '--yes', '--throttle', '16k/s');
+    await mirror.kill();
+    expect(data.equals(await (await mirror.serve()).read(0, SIZE))).toBe(true);
+    expect((await mirror.status()).unverifiedRanges).toEqual([{ offset: WRITTEN, length: BLOCK }]);
   });
 });
 
