@@ -26,6 +26,7 @@ const TESTED_ELSEWHERE = [
   /^backup u?mount /,
   /^cluster /,
   /^create --mail$/,
+  /^(create|import) --checksums-dir$/,
   /^import --(lvm|lv|read-write)$/,
   /^log \w+ --(?!dry-run)/,
 ];
