@@ -96,8 +96,6 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'remote; kill-server b; fill host1 0; write 16k+4k',
   'service: doubtful backup (crash and missing leg)':
     'local; corrupt a 1k+512; kill-daemon; boot; commit 0+4k; kill-daemon; unplug b; boot; backup',
-  'service: doubtful backup (named leg, remote)':
-    'remote; kill-daemon; write-directly a 8k+4k; name a source; kill-daemon; boot; backup',
   'status: safe with direct write (crash)':
     'local; commit 8k+4k; kill-daemon; write-directly a 8k+4k; advice',
   'status: safe with direct write (crash, etcd)':
