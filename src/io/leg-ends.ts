@@ -10,18 +10,18 @@
  * last byte, which would hide the loss. Sizes that a network or another process determines are only
  * checked regularly, because that may block.
  *
- * Behind a loop device the size of its file counts.
+ * Behind a loop device the size of its file counts, too.
  */
 
 import fs from 'node:fs';
 import type { ByteCount, LegIndex } from '../core/units.ts';
-import type { IoError } from './backend.ts';
+import { END_OF_DEVICE, type IoError } from './backend.ts';
 import { backingFileOf, blockNumberIn, identityAt } from './identity/device-identity.ts';
 import { blockDeviceSize } from './identity/disk.ts';
 import { fileSystemOf } from './open/device-properties.ts';
 import type { OpenDevice } from './open/open-device.ts';
 import { seekEnd } from './syscalls/file-calls.ts';
-import { ioErrorOfCause } from './syscalls/io-error.ts';
+import { ioError, ioErrorOfCause } from './syscalls/io-error.ts';
 
 /** The end of a leg. Plain data, so that it can be sent to other threads. */
 export interface LegEnd {
@@ -33,6 +33,8 @@ export interface LegEnd {
   readonly isFile: boolean;
   /** `fd` was opened for this purpose only. */
   readonly isOwn: boolean;
+  /** The loop device over the file. It has a size of its own. */
+  readonly loop?: LegEnd;
 }
 
 interface Leg {
@@ -76,12 +78,17 @@ export class LegEnds {
 
   /** Gives the leg its size again; its end is a hole. `deleted`: its file has no name, and is left alone. */
   lengthen(leg: LegIndex, done: (outcome: IoError | 'deleted' | null) => void): void {
-    const { fd, bytes } = this.ends[leg] as LegEnd;
+    const end = this.ends[leg] as LegEnd;
+    const { fd, bytes, loop } = end;
     fs.fstat(fd, (_, stat) => {
       if (stat?.isFile() && stat.nlink === 0) return done('deleted');
+      // Only its owner can enlarge a block device. Writes beyond its end would fail as if it were full.
+      const disk = stat?.isBlockDevice() ? end : loop;
+      if (disk !== undefined && isShort(disk))
+        return done(ioError(END_OF_DEVICE, `leg ${leg} is shorter than the mirror`));
       // A remote leg, whose descriptor is /dev/null, is used only while it has its size.
       const isRemote = stat?.isCharacterDevice();
-      if (isRemote || (stat?.isFile() && stat.size >= bytes)) return done(null);
+      if (isRemote || disk === end || (stat?.isFile() && stat.size >= bytes)) return done(null);
       fs.ftruncate(fd, bytes, (cause) =>
         done(cause && ioErrorOfCause(cause, `leg ${leg}: extend`)),
       );
@@ -107,7 +114,8 @@ export class LegEnds {
 }
 
 /** A block device without a size has been removed; its operations fail. */
-export function isShort({ fd, bytes, isFile }: LegEnd): boolean {
+export function isShort({ fd, bytes, isFile, loop }: LegEnd): boolean {
+  if (loop !== undefined && isShort(loop)) return true;
   // lseek on a block device waits for a lock, which a request that hangs may hold.
   const found = isFile ? seekEnd(fd) : blockDeviceSize(fd);
   const size = typeof found === 'number' ? found : found.sizeBytes;
@@ -121,7 +129,8 @@ function findEnd({ fd, kind, identity, isWritable, traits }: OpenDevice, bytes: 
       const backing = fs.openSync(file, isWritable ? fs.constants.O_RDWR : fs.constants.O_RDONLY);
       const { mayStall } = fileSystemOf(file);
       const place = { fd: backing, bytes: identity.storageOffset + bytes };
-      return { ...place, mayStall, isFile: true, isOwn: true };
+      const loop = { fd, bytes, mayStall: false, isFile: false, isOwn: false };
+      return { ...place, mayStall, isFile: true, isOwn: true, loop };
     } catch {
       // Users of a loop device may lack permission for its backing file.
     }

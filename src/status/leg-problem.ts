@@ -114,7 +114,7 @@ function openLegProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
     return leg.isOffline && target.isDeleted ? { ...problem, usesOld: false } : problem;
   }
   if (facts.isShortened) return shortenedProblem(place);
-  if (leg.isOffline) return offlineProblem(place, leg);
+  if (leg.isOffline) return offlineProblem(place, facts);
   // Its replacement would be copied from it.
   const isSourceAway = facts.isPrimary && leg.connection?.connected === false;
   const failed = isSourceAway ? { ...place, isIrreplaceable: true } : place;
@@ -503,7 +503,7 @@ function writtenProblem(place: LegPlace, writer: string, isPrimary: boolean): Le
 
 type LegState = LegFacts['leg'];
 
-function offlineProblem(place: LegPlace, leg: LegState): LegProblem {
+function offlineProblem(place: LegPlace, { leg, isPrimary }: LegFacts): LegProblem {
   const { connection } = leg;
   if (leg.isDelayed && connection?.connected !== false) {
     const suspect = connection === null ? 'its disk' : 'the network and its disk';
@@ -521,8 +521,16 @@ function offlineProblem(place: LegPlace, leg: LegState): LegProblem {
   }
   const failure = leg.failure === END_OF_DEVICE ? END_OF_DEVICE : ABANDONED;
   const cause = `is offline: ${formatErrno(failure)}`;
-  const kind = failure === END_OF_DEVICE ? 'shortened' : 'abandoned';
-  return { ...OFFLINE, kind, cause, action: actionAfterFailure(place, failure) };
+  const action = actionAfterFailure(place, failure);
+  if (failure === ABANDONED) return { ...OFFLINE, kind: 'abandoned', cause, action };
+  const regrown = step('if it has its full size again: ', commandToClear(place));
+  return {
+    ...OFFLINE,
+    kind: 'shortened',
+    headline: 'LEG has shrunk',
+    cause,
+    action: place.isIrreplaceable || isPrimary ? action : [replacing(place), regrown],
+  };
 }
 
 /** For a remote leg that is not connected. */
