@@ -37,7 +37,9 @@ import {
   findDueCheck,
   findPause,
   isCompleteCheck,
+  mayCheckEarly,
   type PlainCheck,
+  settleCorruption,
 } from './check/scheduled-checks.ts';
 import { ClockWatch } from './clock-watch.ts';
 import { ClusterWatch } from './cluster-watch.ts';
@@ -48,6 +50,7 @@ import {
   type Condition,
   conditionOf,
   isAway,
+  isFirstResync,
   isLossOfLeg,
   withNews,
   withoutDaemon,
@@ -116,6 +119,8 @@ export class HealthMonitor {
   #deliveredAt: number | null = null;
   /** The store had a problem at the last poll. */
   #hadStoreProblem = false;
+  /** See `mayCheckEarly`; as of the last poll. */
+  #mayCheckEarly = false;
 
   constructor(activeStore: ActiveStore, alerts: Alerts, host: MonitorHost) {
     this.#activeStore = activeStore;
@@ -188,6 +193,9 @@ export class HealthMonitor {
 
   noteEngineEvent(event: MirrorEvent): void {
     if (this.grades.note(event)) this.#noteNews();
+    if (event.event !== 'damage' || event.isOfCheck) return;
+    const { file } = this.alerts;
+    if (file.read().corruptionFoundMs === undefined) file.update({ corruptionFoundMs: Date.now() });
   }
 
   noteOthersEvents(events: readonly EngineEvent[]): void {
@@ -209,14 +217,21 @@ export class HealthMonitor {
   describe(report: CheckReport | null): MonitorFacts {
     this.#followLegs();
     const { request, table, isReadOnly } = this.#activeStore;
-    const { firstActiveMs, disks } = this.alerts.file.read();
+    const { firstActiveMs, disks, corruptionFoundMs, corruptionCheckedMs } =
+      this.alerts.file.read();
     const facts = {
       report,
       everyMs: checkEveryMs(request.settings.current, table.definition, isReadOnly),
       hours: request.settings.current['check-hours'],
       firstActiveMs,
       elsewhereMs: [...this.#checkedElsewhere.values()],
+      corruptionFoundMs,
+      corruptionCheckedMs,
+      mayBeEarly: this.#mayCheckEarly,
     };
+    // The next check replaces the report that proves it.
+    const settled = settleCorruption(facts);
+    if (settled !== null) this.alerts.file.update(settled);
     return {
       disks: withTakenPaths(nameDisks(table, disks), findAwayPaths(table)),
       hooks: this.alerts.describeHooks(),
@@ -354,7 +369,11 @@ export class HealthMonitor {
     const isInHours = isWithinHours(hours, 60 * now.getHours() + now.getMinutes());
     const pause = isInHours ? null : findPause(status);
     if (pause !== null) await this.#host.answer(pause).catch(expected);
-    const check = mayCheck && isInHours ? this.#findCheck(status) : null;
+    const wasEarly = this.#mayCheckEarly;
+    this.#mayCheckEarly = mayCheckEarly(status);
+    // Otherwise the due time in this status is out of date.
+    const isCurrent = wasEarly === this.#mayCheckEarly || !status.checkSchedule?.corruptionFoundAt;
+    const check = mayCheck && isInHours && isCurrent ? this.#findCheck(status) : null;
     // A check may wait for a leg for weeks, and must not keep other mirrors from being checked.
     const isChecking = status.check?.state === 'running' && status.check.waitsFor !== 'leg';
     const isOurTurn = this.#turn.update(isChecking, check !== null);
@@ -397,6 +416,10 @@ export class HealthMonitor {
     for (const { path } of away) this.#losses.delete(path);
     const [condition, nowMs] = [conditionOf(status, this.#losses), Date.now()];
     const { alert } = this.alerts.file.read();
+    if (alert === null && this.#losses.size === 0 && isFirstResync(status)) {
+      this.incidents.noteStatus(status);
+      return;
+    }
     const reason = this.#rule.look(alert, this.#withReturn(condition, alert), nowMs, isLast);
     this.incidents.noteStatus(status);
     if (this.#rule.isSettling && !isLast) return;

@@ -286,10 +286,13 @@ export function hasComparedAll({ skipped, partial = 0 }: CheckTally, legCount: n
   return legCount === 1 || skipped + partial === 0;
 }
 
-/** It has tried all regions and legs. A region that a leg cannot read is skipped in every check. */
+/** A region or leg was not tried. A region that a leg cannot read is skipped in every check. */
+export const hasLeftOut = ({ skipped, partial = 0, unreadable }: CheckTally): boolean =>
+  skipped + partial > unreadable;
+
+/** It has tried all regions and legs. */
 export function isComplete({ state, first, end, regionCount, tally }: CheckReport): boolean {
-  const leftOut = tally.skipped + (tally.partial ?? 0);
-  return state === 'finished' && end - first === regionCount && leftOut <= tally.unreadable;
+  return state === 'finished' && end - first === regionCount && !hasLeftOut(tally);
 }
 
 /** No check has compared anything since the mirror was created. */

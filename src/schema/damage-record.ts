@@ -26,7 +26,7 @@ export interface LegDamage {
   readonly suspect: ByteRanges;
   /** Ranges that contain bytes which the leg could not read. */
   readonly unreadable: ByteRanges;
-  /** Blocks that have failed their checksums since a complete check has left no damage. */
+  /** Blocks that were found corrupt since a complete check has left no damage. */
   readonly failedBlocks: number;
   /** Where the leg is held (engine/trust/trust.ts): recovery leaves it alone until `leg clear`. */
   readonly disputed?: ByteRanges | undefined;
@@ -82,8 +82,15 @@ export const HEALED_BLOCKS_MAX = 2048;
 const WRONG_RANGES_MAX = 4096;
 const COARSE_RANGES_MAX = 1024;
 
-export const stopsHealing = ({ failedBlocks, isRescued }: LegDamage): boolean =>
-  failedBlocks > HEALED_BLOCKS_MAX || isRescued === true;
+/**
+ * So many blocks were corrupt that those which nobody has read yet cannot be trusted either. The leg stays in
+ * use, but does not count as a copy until a complete check has left no corrupt block on it.
+ */
+export const isWidelyCorrupt = ({ failedBlocks }: Pick<LegDamage, 'failedBlocks'>): boolean =>
+  failedBlocks > HEALED_BLOCKS_MAX;
+
+export const stopsHealing = (damage: LegDamage): boolean =>
+  isWidelyCorrupt(damage) || damage.isRescued === true;
 
 export const namesBytes = ({ wrong, suspect, unreadable }: LegDamage): boolean =>
   wrong.length + suspect.length + unreadable.length > 0;

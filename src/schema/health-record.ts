@@ -65,6 +65,10 @@ export const healthRecord = object({
   firstActiveMs: nullable(count),
   /** Absent unless a record of the mirror is ahead of the clock. */
   clockConflict: optional(clockConflict),
+  /** When a read or a resync first found corruption. Absent once a complete check has followed. */
+  corruptionFoundMs: optional(count),
+  /** When the last automatic check that followed corruption ended. It limits how often they run. */
+  corruptionCheckedMs: optional(count),
   /** True while a daemon serves the mirror, and after its crash. Ask `HealthFile.isLeftOpen` instead. */
   isOpen: flag,
   /** True from an activation, also one that fails, until a deactivation. */
@@ -90,6 +94,8 @@ export const NO_HEALTH_RECORD: HealthRecord = {
   uuid: null,
   firstActiveMs: null,
   clockConflict: undefined,
+  corruptionFoundMs: undefined,
+  corruptionCheckedMs: undefined,
   isOpen: false,
   shouldBeActive: false,
   deactivatedIn: null,

@@ -1,6 +1,7 @@
 /** What to do about a process that has locked a mirror and does not answer, or that is missing. */
 
-import { type Advice, command, step } from '../core/advice.ts';
+import { type Advice, type Attention, command, step } from '../core/advice.ts';
+import { RELEASE } from '../core/release.ts';
 import { describeAdvice } from '../schema/status/advice-step.ts';
 import type { ObservedStatus } from '../schema/status/mirror-status.ts';
 import type { Verdict } from '../schema/status/verdict.ts';
@@ -30,6 +31,24 @@ export function actionForSilentDaemon(
           step('if it hangs: ', command`kill -KILL ${pid}`),
         ];
   return [wait, ...save, ...end];
+}
+
+/** A daemon keeps running its own release after an upgrade. Null: it is the installed one, or on another machine. */
+export function findOldDaemon({
+  name,
+  pid,
+  daemonRelease,
+  service,
+}: ObservedStatus): Attention | null {
+  if (daemonRelease === undefined || pid === null) return null;
+  const restart =
+    service === null
+      ? [command`mirrorctl deactivate ${name}`, command`mirrorctl activate ${name} --detach`]
+      : [command`systemctl restart ${service}`];
+  return {
+    status: `the daemon still runs mirrorctl ${daemonRelease}, but ${RELEASE} is installed`,
+    action: [step('to restart it: ', ...restart)],
+  };
 }
 
 /** The store does not know that an activation waits on this machine, or that the mirror should be active. */

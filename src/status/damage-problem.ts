@@ -14,7 +14,7 @@ import { formatBytes, formatCount } from '../core/sizes.ts';
 import { SUM_BLOCK_BYTES } from '../io/block-sums.ts';
 import { formatErrno } from '../io/syscalls/io-error.ts';
 import type { Damage } from '../schema/check-report.ts';
-import { HEALED_BLOCKS_MAX } from '../schema/damage-record.ts';
+import { HEALED_BLOCKS_MAX, isWidelyCorrupt, type LegDamage } from '../schema/damage-record.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { whyUnfit } from '../schema/settings/setting-rules.ts';
 
@@ -96,6 +96,23 @@ export function healingStoppedAttention(name: string, isRescued = false): Attent
       : `more than ${formatCount(HEALED_BLOCKS_MAX)} blocks of a leg have failed their checksums, so healing has stopped: the leg is failing, or was written by another program`,
     action: [actionToRepair(name)],
   };
+}
+
+/** Names the legs in use that have widespread corruption. Empty: there are none. */
+export function formatUncounted(
+  legs: readonly {
+    readonly path: string;
+    readonly isOnline: boolean;
+    readonly damage: LegDamage;
+  }[],
+): string {
+  return legs
+    .filter(({ isOnline, damage }) => isOnline && isWidelyCorrupt(damage))
+    .map(({ path, damage }) => {
+      const found = `${formatBytes(damage.failedBlocks * SUM_BLOCK_BYTES)} of corrupt data was found on ${path}`;
+      return `${found}, so it does not count as a copy until all of it is checked and repaired`;
+    })
+    .join('; ');
 }
 
 /** `failure`: symbolic errno. `isVoid`: false if only new pages find no room. */

@@ -8,7 +8,7 @@
 
 import { findIntactLegs } from '../engine/activation/activation-plan.ts';
 import { countUncompared } from '../schema/check-report.ts';
-import { namesBytes } from '../schema/damage-record.ts';
+import { isWidelyCorrupt, namesBytes } from '../schema/damage-record.ts';
 import { isLoneLeg } from '../schema/lone-leg.ts';
 import {
   healthWith,
@@ -92,7 +92,10 @@ const isMismatchCertain = ({ inSyncRegions, checkError }: Observation): boolean 
   inSyncRegions !== null && checkError === null;
 
 function hasDamage({ damage, trouble }: Observation): boolean | null {
-  if (damage.isHealingStopped || damage.legs.some((leg) => namesBytes(leg.damage))) return true;
+  const isDamaged = damage.legs.some(
+    (leg) => namesBytes(leg.damage) || isWidelyCorrupt(leg.damage),
+  );
+  if (damage.isHealingStopped || isDamaged) return true;
   return trouble.incidents.some(isOutdatedSum) ? null : false;
 }
 

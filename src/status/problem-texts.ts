@@ -25,7 +25,7 @@ import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { ABANDONED } from '../io/timed-backend.ts';
 import { UPGRADE_SERVER } from '../legs/remote/ask-server.ts';
 import { countUncompared, unrepairedIn } from '../schema/check-report.ts';
-import { namesBytes } from '../schema/damage-record.ts';
+import { isWidelyCorrupt, namesBytes } from '../schema/damage-record.ts';
 import { type LegDefinition, logPlaceOf, type MirrorDefinition } from '../schema/definition.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
 import { commandToAwaitCopy } from '../schema/status/wait-advice.ts';
@@ -42,7 +42,9 @@ import {
 import { adviseOnDamage, whileReadOnly } from './damage-advice.ts';
 import {
   actionToChooseLeg,
+  actionToRepair,
   CHECK_SHARED_PARTS,
+  formatUncounted,
   healingStoppedAttention,
 } from './damage-problem.ts';
 import { gradedIn } from './graded-blocks.ts';
@@ -70,6 +72,7 @@ import type {
   Observation,
 } from './observation.ts';
 import { countDone, findDisconnectedLeg, findLatePlaces } from './observe-active.ts';
+import { awaitsFullCheck } from './safety.ts';
 import { staleBytesOn } from './stale-bytes.ts';
 import { withStartAlone } from './start-alone.ts';
 import type { ProblemText } from './verdict/verdict-words.ts';
@@ -462,15 +465,19 @@ export function uncomparedAttention(seen: Observation): Attention {
 }
 
 export function damageAttention(seen: Observation): ProblemText | null {
-  const found = activateIfLegIsGone(seen, adviseOnDamage(seen.damage));
+  const uncounted = formatUncounted(seen.damage.legs);
+  const repair =
+    uncounted === '' ? null : { status: '', action: [actionToRepair(seen.definition.name)] };
+  const found = activateIfLegIsGone(seen, adviseOnDamage(seen.damage) ?? repair);
   const [leg, ...others] = seen.damage.legs.flatMap(({ isOnline, damage }, index) =>
-    isOnline && namesBytes(damage) ? [index] : [],
+    isOnline && (namesBytes(damage) || isWidelyCorrupt(damage)) ? [index] : [],
   );
   const headline = others.length === 0 ? undefined : `${others.length + 1} legs are damaged`;
   if (found === null) return null;
   const action = [...replaceUnrepaired(seen), ...found.action];
   const short = seen.damage.hasSums ? {} : { step: 'repair it from another leg' };
-  return { ...found, ...short, action, headline, leg };
+  const status = [found.status, uncounted].filter((text) => text !== '').join('; ');
+  return { ...short, status, action, headline, leg };
 }
 
 /** For the first leg that is still wrong where the last repair had the right data for it. */
@@ -645,7 +652,8 @@ export function quietHeadline(seen: Observation): string {
 }
 
 /** Null: no block has failed its checksum, or its leg was accepted since. */
-export function healedAttention({ definition, engine }: ActiveObservation): ProblemText | null {
+export function healedAttention(seen: ActiveObservation): ProblemText | null {
+  const { definition, engine, activity } = seen;
   const counts = engine.legs.map(({ unacceptedErrors }) => unacceptedErrors);
   const index = counts.indexOf(Math.max(...counts));
   const count = counts[index] ?? 0;
@@ -654,14 +662,24 @@ export function healedAttention({ definition, engine }: ActiveObservation): Prob
   const isHealed = engine.legs.every(
     ({ unacceptedErrors, readings }) => (readings.healedBlocks ?? 0) >= unacceptedErrors,
   );
-  const [end, now] = isHealed
+  const [fate, now] = isHealed
     ? ['all of that damage is repaired', ', now repaired']
     : ['those bytes were repaired, overwritten or discarded since', ''];
+  const isUnchecked = awaitsFullCheck(seen);
+  const end = isUnchecked
+    ? `${isHealed ? 'what was found so far is repaired' : fate}, but only a full check can show whether there is more`
+    : fate;
+  const lookForMore =
+    activity === 'checking'
+      ? step('wait for the check that is running')
+      : step('to look for more now: ', command`mirrorctl check ${definition.name}`);
+  const first = isUnchecked ? [lookForMore] : [];
   if (counts.length > 1 && !counts.includes(0)) {
     const each = counts.map((one, leg) => `${formatCount(one)} on ${definition.legs[leg]?.path}`);
     return {
       status: `all legs had wrong blocks (${each.join(', ')}), so the cause may not be a disk; ${end}`,
       action: [
+        ...first,
         step(`${CHECK_SHARED_PARTS}, then: `, command`mirrorctl acknowledge ${definition.name}`),
       ],
       headline: `All legs had damage${now}`,
@@ -672,7 +690,7 @@ export function healedAttention({ definition, engine }: ActiveObservation): Prob
   return {
     status: `leg ${place.path} had wrong data in ${blocks}; ${end}`,
     headline: `LEG had damage${now}`,
-    action: orReplace(place, 'if that happens again, replace it'),
+    action: [...first, ...orReplace(place, 'if that happens again, replace it')],
     leg: index,
   };
 }

@@ -5,7 +5,8 @@
  *   facts out of date ─▶ bytes lost ─▶ no complete leg works ─▶ legs differ ─▶ not compared
  *                     ─▶ bytes unverified ─▶ safe
  *
- * Damage that no read or check has met is not a fact. test/model compares the answer with the legs.
+ * Damage that no read or check has met is not a fact, but a leg with widespread corruption does not count
+ * as a copy of anything. test/model compares the answer with the legs.
  */
 
 import {
@@ -20,7 +21,7 @@ import { findIntactLegs } from '../engine/activation/activation-plan.ts';
 import { mayHave, namedBytes, undecidedBytes, wholeOf } from '../engine/changes/last-copy.ts';
 import { isNoSpace } from '../io/syscalls/io-error.ts';
 import { countUncompared } from '../schema/check-report.ts';
-import { NO_DAMAGE, namesBytes } from '../schema/damage-record.ts';
+import { isWidelyCorrupt, NO_DAMAGE, namesBytes } from '../schema/damage-record.ts';
 import { isSameLeg } from '../schema/definition.ts';
 import { isLoneLeg } from '../schema/lone-leg.ts';
 import type { LegDiagnosis } from '../schema/status/diagnosis.ts';
@@ -40,7 +41,14 @@ export type RiskCause =
   | 'unverified';
 
 export type Safety =
-  | { readonly safety: 'safe'; readonly legs: readonly number[] }
+  | {
+      readonly safety: 'safe';
+      readonly legs: readonly number[];
+      /** See `Verdict`. */
+      readonly affectedBytes?: number | undefined;
+      /** Corruption was found, and no complete check has followed. */
+      readonly isUnchecked?: boolean;
+    }
   | { readonly safety: 'at-risk'; readonly cause: RiskCause }
   | { readonly safety: 'lost'; readonly bytes: number }
   | { readonly safety: 'unknown' };
@@ -58,11 +66,11 @@ export function judgeData(seen: Observation): {
     return { safety: NOT_KNOWN, copies: null, legs: seen.legs.map(() => 'unknown') };
   const ofLegs = judgeSafety(seen);
   const safety = unlessUnverified(seen, ofLegs);
-  const legs = seen.damage.legs.map(({ damage }, leg): LegDiagnosis['data'] => {
+  const legs = seen.damage.legs.map((_, leg): LegDiagnosis['data'] => {
     if (safety.safety === 'safe' && safety.legs.includes(leg)) return 'complete';
     if (mayBeOtherDisk(seen, leg)) return 'unknown';
     if (lacksWrites(seen, leg)) return 'partial';
-    return namesBytes(damage) ? 'damaged' : 'unknown';
+    return findBadBytes(seen, leg).length > 0 ? 'damaged' : 'unknown';
   });
   return { safety, copies: countCopies(seen, ofLegs), legs };
 }
@@ -88,19 +96,39 @@ function countCopies(seen: Observation, found: Safety): number | null {
     (found.cause !== 'incomplete' || hasUnreadable(seen) || hasUndecided(seen))
   )
     return null;
+  const { copies } = findWeakestBytes(seen);
+  // A leg that is away or incomplete may have the rest.
+  return copies === 0 ? null : copies;
+}
+
+/** The bytes for which the leg does not count as a copy. */
+function findBadBytes({ damage, definition }: Observation, leg: number): ByteRanges {
+  const record = damage.legs[leg]?.damage ?? NO_DAMAGE;
+  return isWidelyCorrupt(record) ? wholeOf(definition) : namedBytes(record);
+}
+
+/** A read, a resync or a partial check has found corruption, so there may be more. */
+export function awaitsFullCheck({ checkSchedule, damage }: Observation): boolean {
+  const isCounted = damage.legs.some(
+    (leg) => leg.damage.failedBlocks > 0 && !namesBytes(leg.damage),
+  );
+  return isCounted || checkSchedule?.corruptionFoundAt !== undefined;
+}
+
+/** The bytes that have the fewest good copies. */
+function findWeakestBytes(seen: Observation): { readonly copies: number; readonly bytes: number } {
   const legs = findCompleteLegs(seen).filter((leg) => isConfirmed(seen, leg));
   // Entry N has the bytes that are damaged on at least N of these legs.
   let damagedOn = [wholeOf(seen.definition)];
   for (const leg of legs) {
-    const bad = namedBytes(seen.damage.legs[leg]?.damage ?? NO_DAMAGE);
+    const bad = findBadBytes(seen, leg);
     const before = damagedOn;
     damagedOn = [...before, NO_BYTES].map((bytes, count) =>
       joinRanges([...bytes, ...commonBytes(before[count - 1] ?? NO_BYTES, bad)]),
     );
   }
-  const copies = legs.length - damagedOn.findLastIndex((bytes) => bytes.length > 0);
-  // A leg that is away or incomplete may have the rest.
-  return copies === 0 ? null : copies;
+  const worst = damagedOn.findLastIndex((bytes) => bytes.length > 0);
+  return { copies: legs.length - worst, bytes: bytesIn(damagedOn[worst] ?? NO_BYTES) };
 }
 
 const findCompleteLegs = (seen: Observation): readonly number[] =>
@@ -137,14 +165,16 @@ function hasOlderRecords(seen: Observation): boolean {
 }
 
 function judgeCompleteLegs(seen: Observation): Safety {
-  const complete = findCompleteLegs(seen);
-  const records = seen.damage.legs.map(({ damage }) => damage);
-  const legs = complete.filter((leg) => records[leg] !== undefined && !namesBytes(records[leg]));
+  const legs = findCompleteLegs(seen).filter(
+    (leg) => seen.damage.legs[leg] !== undefined && findBadBytes(seen, leg).length === 0,
+  );
   if (legs.length === 0 || hasUnreadable(seen)) return atRisk('incomplete');
   if (hasUndecided(seen)) return atRisk('differing');
   const confirmed = legs.filter((leg) => isConfirmed(seen, leg));
   if (confirmed.length === 0) return NOT_KNOWN;
-  return { safety: 'safe', legs: confirmed };
+  const { bytes } = findWeakestBytes(seen);
+  const affectedBytes = bytes < seen.definition.sizeBytes ? bytes : undefined;
+  return { safety: 'safe', legs: confirmed, affectedBytes, isUnchecked: awaitsFullCheck(seen) };
 }
 
 /** A leg that only waits to be compared after a crash lacks none. */

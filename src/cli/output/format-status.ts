@@ -7,7 +7,7 @@
  *     mirror: m0
  *      state: DEGRADED, recovering
  *     status: leg b.img failed a write; …
- *     action: mirrorctl leg replace m0 1 NEW; …
+ *     action: if the disk works again, it returns by itself; …
  *   recovery: 30.0 % of 4.0 GiB, 212 MiB/s, 0:00:13 to go
  *      check: finished 2026-11-22 18:55:23, no differences
  *       legs: INDEX  LEG    STATE  ERRORS: READ  WRITE  SYNC  FLUSH
@@ -16,6 +16,7 @@
  *        log: disk m0.log, 128 regions of 512 KiB, 124 clean
  */
 
+import { formatAdvice } from '../../core/advice.ts';
 import { printable } from '../../core/printable.ts';
 import {
   formatBytes,
@@ -40,9 +41,9 @@ import {
   type UnknownKey,
 } from '../../schema/status/mirror-status.ts';
 import { formatSpare, formatTakeover } from '../../schema/status/spare-status.ts';
-import type { Verdict } from '../../schema/status/verdict.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
 import { describeCopies } from '../../status/checksum-copies.ts';
+import { findOldDaemon } from '../../status/daemon-problem.ts';
 import {
   formatFaultState,
   localTimeOf,
@@ -65,7 +66,7 @@ import {
   protectionsOf,
 } from '../../status/protections.ts';
 import { needsOptionsToStart } from '../../status/start-alone.ts';
-import { unknownVerdict } from '../../status/verdict/verdict-words.ts';
+import { firstStep, unknownVerdict } from '../../status/verdict/verdict-words.ts';
 import { formatCheckStatus } from './format-check.ts';
 import { formatShare, speedParts } from './progress.ts';
 import { tableLines } from './text-layout.ts';
@@ -91,20 +92,15 @@ export const formatTrim = (regions: number, { regionSizeBytes }: MirrorStatus): 
   `${formatBytes(regions * regionSizeBytes)} of free space left to trim`;
 
 export function formatStatus(status: ObservedStatus): string[] {
-  const { attention } = status;
   const nodes = formatNodes(status);
   const outlook = findOutlook(status);
   return [
-    ...verdictLines(status.verdict),
-    labelled('mirror', status.name),
-    labelled('state', formatState(status)),
-    ...(attention.status === '' ? [] : [labelled('status', withLocalTimes(attention.status))]),
-    ...(attention.action === '' ? [] : [labelled('action', attention.action)]),
+    ...headLines(status),
     ...(status.readOnly ? [labelled('access', 'read-only')] : []),
     ...riskLines(status),
     ...waitingLines(status),
     ...deadDaemonLines(status),
-    ...interruptedLines(status),
+    ...oldDaemonLines(status),
     ...incidentLines(status),
     ...unknownLines(status, 'incidents', 'incident'),
     ...progressLines(status),
@@ -141,6 +137,19 @@ export function formatStatus(status: ObservedStatus): string[] {
   ];
 }
 
+function headLines(status: ObservedStatus): string[] {
+  const { attention } = status;
+  const { next, later } = splitSteps(status);
+  return [
+    printable(status.verdict.text),
+    ...(next === '' ? [] : [printable(`Next: ${next}`)]),
+    labelled('mirror', status.name),
+    labelled('state', formatState(status)),
+    ...(attention.status === '' ? [] : [labelled('status', withLocalTimes(attention.status))]),
+    ...(later === '' ? [] : [labelled('action', later)]),
+  ];
+}
+
 export function formatUnusedRoom(name: string, sizeBytes: number): string {
   const room = `all legs of ${name} have room for ${formatBytes(sizeBytes)}`;
   return `${room}; to use it: mirrorctl resize ${name} max`;
@@ -159,8 +168,16 @@ export function formatListed(listed: Listed): string[] {
   ];
 }
 
-function verdictLines({ text, step }: Verdict): string[] {
-  return [text, ...(step === '' ? [] : [`Next: ${step}`])].map(printable);
+/** The first step, and the others. The command that starts a missing daemon has a line of its own. */
+function splitSteps(status: ObservedStatus): { readonly next: string; readonly later: string } {
+  const { verdict, advice, waiting, legs } = status;
+  const start = startCommandOf(status);
+  const all = [...advice, ...(waiting?.advice ?? [])];
+  const later = all.filter((one) => one.text !== start && firstStep([one], legs) !== verdict.step);
+  return {
+    next: verdict.step === start ? '' : verdict.step,
+    later: [...new Set(later.map(({ text }) => text))].join('; '),
+  };
 }
 
 export function labelled(label: string, text: string): string {
@@ -184,13 +201,10 @@ function riskLines({ risks, verdict }: MirrorStatus): string[] {
   return further.map(({ text }) => labelled('risk', text));
 }
 
-function waitingLines({ waiting, attention }: ObservedStatus): string[] {
+function waitingLines({ waiting }: ObservedStatus): string[] {
   if (waiting === null) return [];
-  const { standby, pid, reason, action } = waiting;
-  return [
-    labelled(standby ? 'standby' : 'waiting', `process ${pid} waits ${reason}`),
-    ...(action === '' || action === attention.action ? [] : [labelled('action', action)]),
-  ];
+  const { standby, pid, reason } = waiting;
+  return [labelled(standby ? 'standby' : 'waiting', `process ${pid} waits ${reason}`)];
 }
 
 /** Null unless a daemon is missing, and the advice has no other way to start it. */
@@ -211,19 +225,35 @@ function deadDaemonLines(status: ObservedStatus): string[] {
   return [labelled('daemon', start === null ? state : `${state}; to start it: ${start}`)];
 }
 
-function interruptedLines({ name, interruptedRanges }: MirrorStatus): string[] {
-  if (interruptedRanges.length === 0) return [];
-  const clear = `to clear this notice: mirrorctl acknowledge ${name}`;
-  return [labelled('note', `${formatInterrupted(interruptedRanges)}; ${clear}`)];
+function oldDaemonLines(status: ObservedStatus): string[] {
+  const old = findOldDaemon(status);
+  return old === null ? [] : [labelled('daemon', `${old.status}; ${formatAdvice(old.action)}`)];
 }
 
-function incidentLines({ name, incidents }: MirrorStatus): string[] {
-  if (incidents.length === 0) return [];
-  return [
+/** While something is wrong, the incidents are its evidence, and clearing them repairs nothing. */
+function incidentLines({
+  name,
+  health,
+  incidents,
+  interruptedRanges,
+  advice,
+}: MirrorStatus): string[] {
+  const lines = [
+    ...(interruptedRanges.length > 0
+      ? [labelled('note', formatInterrupted(interruptedRanges))]
+      : []),
     ...incidents.map((one) =>
       labelled('incident', `${localTimeOf(one.at)} ${formatIncident(one)}`),
     ),
-    `${' '.repeat(LABEL_WIDTH)}  to clear ${incidents.length === 1 ? 'this notice' : 'these notices'}: mirrorctl acknowledge ${name}`,
+  ];
+  const isAdvised = advice.some(({ commands }) =>
+    commands.some(([, verb]) => verb === 'acknowledge'),
+  );
+  if (lines.length === 0 || health !== 'ok' || isAdvised) return lines;
+  const notices = lines.length === 1 ? 'this notice' : 'these notices';
+  return [
+    ...lines,
+    `${' '.repeat(LABEL_WIDTH)}  to clear ${notices}: mirrorctl acknowledge ${name}`,
   ];
 }
 
@@ -262,12 +292,13 @@ const HOOK_SECONDS_USUAL = 2;
 
 /** `3 days ago; every 30 days, due 2027-01-22 08:00:00` */
 function formatSchedule(
-  { ageSeconds, everySeconds, dueAt, hours }: CheckSchedule,
+  { ageSeconds, everySeconds, dueAt, hours, corruptionFoundAt }: CheckSchedule,
   status: MirrorStatus,
 ): string {
   const isLastUnknown = isUnknown(status, 'checkSchedule.lastCompleteAt');
   const none = isLastUnknown ? 'last full check unknown' : 'no full check yet';
-  const last = ageSeconds === null ? none : `${formatPeriod(ageSeconds)} ago`;
+  const found = corruptionFoundAt ? `; corruption found ${localTimeOf(corruptionFoundAt)}` : '';
+  const last = (ageSeconds === null ? none : `${formatPeriod(ageSeconds)} ago`) + found;
   if (isUnknown(status, 'checkSchedule.everySeconds')) return `${last}; schedule unknown`;
   if (everySeconds === null) return `${last}; not scheduled`;
   const due = dueAt === null ? '' : `, due ${localTimeOf(dueAt)}`;

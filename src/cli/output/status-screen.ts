@@ -18,6 +18,7 @@
  */
 
 import { stripVTControlCharacters } from 'node:util';
+import { formatAdvice } from '../../core/advice.ts';
 import { printable } from '../../core/printable.ts';
 import { formatBytes, formatCount } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
@@ -31,6 +32,7 @@ import {
 } from '../../schema/status/mirror-status.ts';
 import { formatTakeover } from '../../schema/status/spare-status.ts';
 import { formatIncident } from '../../schema/trouble-record.ts';
+import { findOldDaemon } from '../../status/daemon-problem.ts';
 import {
   countLegErrors,
   formatAge,
@@ -235,7 +237,9 @@ function detailsOf(status: ObservedStatus): string[] {
 /** The advice, and then what further facts call for. A step whose commands were given is left out. */
 function stepsOf(status: ObservedStatus): ShownStep[] {
   const { name, advice, waiting, verdict, legs, undeliveredAlerts } = status;
-  const hasIncidents = pastIncidents(status).length + status.interruptedRanges.length > 0;
+  // While something is wrong, the incidents are its evidence, and clearing them repairs nothing.
+  const mayClear =
+    status.health === 'ok' && pastIncidents(status).length + status.interruptedRanges.length > 0;
   const advised = [...advice, ...(waiting?.advice ?? [])].map(({ text, sentence }) => ({
     sentence: forReader(sentence, legs),
     commands: text.slice(sentence.length),
@@ -251,7 +255,7 @@ function stepsOf(status: ObservedStatus): ShownStep[] {
     ...offer(start !== null && !isStartAdvised, 'to start the daemon: ', start ?? ''),
     ...offer(isOnlyReadOnly(status), 'to allow writes: ', commandsToAllowWrites(status)),
     ...offer(undeliveredAlerts > 0, 'to see why alerts wait: ', `mirrorctl events ${name} --test`),
-    ...offer(hasIncidents, 'to clear the incidents: ', `mirrorctl acknowledge ${name}`),
+    ...offer(mayClear, 'to clear the incidents: ', `mirrorctl acknowledge ${name}`),
   ];
   const keyOf = ({ sentence, commands }: ShownStep): string => commands || sentence;
   return steps.filter((one, at) => steps.findIndex((other) => keyOf(other) === keyOf(one)) === at);
@@ -356,7 +360,9 @@ function newsOf(status: ObservedStatus): string[] {
   const isCauseKnown = status.obstacles?.some(({ protection }) => protection === 'alerts');
   const failed = isCauseKnown ? undefined : hooks?.find(({ failure }) => failure !== null);
   const shownRisk = risks.find(({ id }) => id === verdict.problem);
+  const old = findOldDaemon(status);
   const texts = [
+    old !== null && `${old.status}; ${formatAdvice(old.action)}`,
     // The recovery of a read-only mirror counts as paused, but cannot be resumed.
     (recovery.active || (recovery.paused && !status.readOnly)) &&
       `recovery: ${formatRecovery(status)}`,
@@ -387,6 +393,7 @@ function factsOf(status: ObservedStatus, now: Date): string[] {
   const facts = [
     formatBytes(sizeBytes),
     legs.length === 1 && 'no redundancy',
+    checkSchedule?.corruptionFoundAt !== undefined && 'not checked since corruption was found',
     ...(checkSchedule === null ? [] : [formatLastCheck(status), formatNextCheck(status, now)]),
     backup?.running ? 'a backup is running' : last && `last backup ${formatAge(last.ageSeconds)}`,
   ];

@@ -7,7 +7,9 @@ import { type CheckReport, isComplete } from '../../schema/check-report.ts';
 import { checkDueMs, type DailyHours } from '../../schema/check-schedule.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import type { EngineEvent } from '../../schema/event.ts';
+import type { HealthRecord } from '../../schema/health-record.ts';
 import { SETTINGS, type Settings } from '../../schema/settings/setting-table.ts';
+import { hasProblem } from '../../schema/status/diagnosis.ts';
 import type { CheckSchedule } from '../../schema/status/hooks-and-schedule.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { CheckRequest } from '../control/protocol/messages.ts';
@@ -15,7 +17,9 @@ import type { CheckRequest } from '../control/protocol/messages.ts';
 /** A check is overdue if its hours have not let it begin or go on for this long. */
 const OVERDUE_MS = 14 * 24 * 3_600_000;
 
-export interface ScheduleFacts {
+type Corruption = Partial<Pick<HealthRecord, 'corruptionFoundMs' | 'corruptionCheckedMs'>>;
+
+export interface ScheduleFacts extends Corruption {
   readonly report: CheckReport | null;
   /** Null: no checks are scheduled. */
   readonly everyMs: number | null;
@@ -24,6 +28,8 @@ export interface ScheduleFacts {
   readonly firstActiveMs: number | null;
   /** The ends of the complete checks of other machines. */
   readonly elsewhereMs: readonly number[];
+  /** See `mayCheckEarly`. Without it, corruption does not bring the next check forward. */
+  readonly mayBeEarly?: boolean;
 }
 
 /** Null if the mirror is not checked by itself: one leg can be compared only with checksums. */
@@ -35,6 +41,9 @@ export function checkEveryMs(
   return isReadOnly || (legs.length < 2 && !settings.checksums) ? null : settings['check-every'];
 }
 
+const timeOf = (ms: number | null): string | null =>
+  ms === null ? null : new Date(ms).toISOString();
+
 export function describeSchedule(facts: ScheduleFacts, nowMs: number): CheckSchedule {
   const { report, everyMs, hours, firstActiveMs, elsewhereMs } = facts;
   const hereMs = Date.parse(report?.completedAt ?? '');
@@ -42,18 +51,49 @@ export function describeSchedule(facts: ScheduleFacts, nowMs: number): CheckSche
   const lastMs = completeMs.length === 0 ? null : Math.max(...completeMs);
   const startMs = firstActiveMs ?? lastMs;
   const brokenOffMs = report !== null && isBrokenOff(report) ? Date.parse(report.updatedAt) : null;
+  const { corruptionFoundMs, corruptionCheckedMs } = { ...facts, ...settleCorruption(facts) };
+  const early = facts.mayBeEarly && { corruptionFoundMs, corruptionCheckedMs };
+  const times = { completeMs, brokenOffMs, ...early };
   const dueMs =
     everyMs === null || startMs === null
       ? null
-      : checkDueMs({ everyMs, firstActiveMs: startMs, completeMs, brokenOffMs }, nowMs);
+      : checkDueMs({ ...times, everyMs, firstActiveMs: startMs }, nowMs);
   return {
-    lastCompleteAt: lastMs === null ? null : new Date(lastMs).toISOString(),
+    lastCompleteAt: timeOf(lastMs),
     ageSeconds: lastMs === null ? null : Math.max(0, Math.floor((nowMs - lastMs) / 1000)),
     everySeconds: everyMs === null ? null : everyMs / 1000,
-    dueAt: dueMs === null ? null : new Date(dueMs).toISOString(),
+    dueAt: timeOf(dueMs),
     hours: formatHours(hours),
     overdue: findOverdue(facts, dueMs, nowMs),
+    corruptionFoundAt: timeOf(corruptionFoundMs ?? null) ?? undefined,
   };
+}
+
+/**
+ * What to record if a complete check has followed the corruption; null: none has. A check that was under way
+ * does not count, because more damage may lie behind its position.
+ */
+export function settleCorruption(facts: ScheduleFacts): Corruption | null {
+  const { corruptionFoundMs: foundMs, report, elsewhereMs } = facts;
+  if (foundMs === undefined) return null;
+  if (report !== null && isComplete(report) && Date.parse(report.startedAt) >= foundMs) {
+    const checked = report.scheduled && { corruptionCheckedMs: Date.parse(report.updatedAt) };
+    return { corruptionFoundMs: undefined, ...checked };
+  }
+  return elsewhereMs.some((endMs) => endMs > foundMs) ? { corruptionFoundMs: undefined } : null;
+}
+
+/**
+ * False while an early check would not help, or could do harm: it cannot heal without the other legs, and it
+ * must not take a decision from the owner, such as whether a leg was changed on purpose.
+ */
+export function mayCheckEarly(status: MirrorStatus): boolean {
+  const { legs, check, checksums } = status;
+  const isOwnersTurn =
+    checksums?.healingStopped === true ||
+    (check?.state === 'paused' && check.scheduled !== true) ||
+    hasProblem(status, ['leg-held'], { ifUnknown: true });
+  return !isOwnersTurn && findGoodLegs(status).length === legs.length;
 }
 
 function findOverdue(

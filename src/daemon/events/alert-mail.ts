@@ -27,7 +27,7 @@ export function formatMail(
   const { verdict = '' } = fields;
   const answer = verdict === '' ? [] : [shortened(verdict)];
   const { head } = partsOfAlert({ text, fields });
-  const lines = steps?.map((way) => formatStep({ ...way, sentence: named(way.sentence) }));
+  const lines = steps?.map(formatStep);
   const ways = indented((lines ?? [action]).map(shortened));
   const body = [
     ...answer,

@@ -3,6 +3,7 @@
 import { hostname } from 'node:os';
 import { type Advice, command, formatAdvice, step } from '../../core/advice.ts';
 import { printable } from '../../core/printable.ts';
+import { formatBytes } from '../../core/sizes.ts';
 import { startOf, widthOf } from '../../core/text-width.ts';
 import { FAILED_CHECKSUM } from '../../io/syscalls/io-error.ts';
 import type { Absence, AlertReason, HealthSample } from '../../schema/alert-rule.ts';
@@ -35,7 +36,10 @@ export interface Condition extends HealthSample {
   /** Those of the verdict, for the subject of a mail. */
   readonly headline?: string;
   readonly copies?: number | null;
+  readonly affectedBytes?: number | undefined;
   readonly safety?: Verdict['safety'];
+  /** Corruption was found, and no complete check has followed. */
+  readonly isUnchecked?: boolean;
   readonly legs?: readonly LegStatus[];
   /** The worst incident that the alert reports. */
   readonly incident?: string;
@@ -174,6 +178,19 @@ function isLegShown({ index, fault }: LegStatus, { problem, leg }: Verdict): boo
   return (problem === 'leg-failed' || problem === 'leg-unusable') && leg === index;
 }
 
+/**
+ * True while nothing has happened to a new mirror but its first resync, which is running. Ask only if the
+ * mirror has never sent an alert.
+ */
+export function isFirstResync(status: MirrorStatus): boolean {
+  const { problems, legs, advice, incidents } = status;
+  const faults = PROBLEM_IDS.filter((id) => problems.includes(id) && PROBLEMS[id].health !== 'ok');
+  const isOnlyResync = faults.length === 1 && faults[0] === 'out-of-sync';
+  const areNew = legs.every(({ primary, joining }) => primary || joining);
+  const isQuiet = incidents.every(({ kind }) => kind === 'protection') && status.risks.length === 0;
+  return isOnlyResync && areNew && isQuiet && advice.length === 0;
+}
+
 /** `losses`: the texts of recent events for which `isLossOfLeg` holds, by the path of the leg. */
 export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, string>): Condition {
   const { name, risks, problems } = status;
@@ -183,13 +200,15 @@ export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, st
     condition.health === 'ok' ? [...texts, condition.cause] : [condition.cause, ...texts];
   const mayPass = MAY_PASS.some((id) => id === problems[0]);
   const ofVerdict = mayPass || condition.health === 'ok' ? [] : problemsOfVerdict(status);
-  const { text: verdict, headline, copies, safety } = status.verdict;
+  const { text: verdict, headline, copies, affectedBytes, safety } = status.verdict;
   return {
     ...condition,
     verdict,
     headline,
     copies,
+    affectedBytes,
     safety,
+    isUnchecked: isUnchecked(status),
     legs: status.legs,
     problems: [...condition.problems, ...ofVerdict, ...risks.map(keyOfRisk)],
     mayPass,
@@ -198,6 +217,9 @@ export function conditionOf(status: MirrorStatus, losses: ReadonlyMap<string, st
     action: [...condition.action, ...adviseOnRisks(name, risks)],
   };
 }
+
+const isUnchecked = ({ checkSchedule, legs }: MirrorStatus): boolean =>
+  checkSchedule?.corruptionFoundAt !== undefined || legs.some(({ failedBlocks }) => failedBlocks);
 
 /** Nothing is known to be wrong with its disk: its server does not answer, or has shut down. */
 export function isAway({ fault, connection }: LegStatus): boolean {
@@ -229,17 +251,32 @@ export function withAllClears(condition: Condition, alerted: readonly string[]):
   return { ...condition, cause: [...ended.map(formatAllClear), condition.cause].join('; ') };
 }
 
+/** A job that was started by hand is reported, although it does not count for the health. */
+function conditionOfHealthy(
+  status: MirrorStatus,
+  backups: ReturnType<typeof backupProblems>,
+): Condition {
+  const { name, health, activity } = status;
+  const isEqual = !hasProblem(status, ['free-space-differs'], { ifUnknown: false });
+  const good = isEqual ? 'all legs are in sync' : 'all legs have all data';
+  const state = isUnchecked(status)
+    ? 'no known damage is left, but only a full check can show whether there is more'
+    : good;
+  const needsCheck = isUnchecked(status) && activity !== 'checking';
+  const check = needsCheck ? [step('to look for more: ', command`mirrorctl check ${name}`)] : [];
+  return {
+    health,
+    problems: backups.map(({ key }) => key),
+    healing: [],
+    cause: [...backups.map((one) => one.status), state].join('; '),
+    action: [...(backups[0]?.action ?? []), ...check],
+  };
+}
+
 function conditionOfData(status: MirrorStatus, losses: ReadonlyMap<string, string>): Condition {
   const { health, legs, attention, takeover, verdict } = status;
   const backups = backupProblems(status.name, status);
-  if (health === 'ok' && losses.size === 0) {
-    // A job that was started by hand is reported, although it does not count for the health.
-    const isEqual = !hasProblem(status, ['free-space-differs'], { ifUnknown: false });
-    const good = isEqual ? 'all legs are in sync' : 'all legs have all data';
-    const cause = [...backups.map((one) => one.status), good].join('; ');
-    const [problems, action] = [backups.map(({ key }) => key), backups[0]?.action ?? []];
-    return { health, problems, healing: [], cause, action };
-  }
+  if (health === 'ok' && losses.size === 0) return conditionOfHealthy(status, backups);
   const shownBackup = backups.find(({ id }) => id === verdict.problem);
   const others = [
     ...findTopics(status),
@@ -356,24 +393,23 @@ function summarize(
   isOver: boolean,
   reason: AlertReason | 'incident',
 ): string {
-  const {
-    health,
-    cause,
-    safety = 'unknown',
-    incident,
-    headline = '',
-    copies = null,
-    legs = [],
-  } = condition;
+  const { health, cause, safety = 'unknown', incident, headline = '' } = condition;
   const problem = headline === '' ? cause : headline;
   const danger = PROBLEMS_OF_SAFETY[safety].at(-1);
   if (health !== 'ok' && danger !== undefined) return ` is ${state}, ${danger}: ${problem}`;
-  // If no copy is missing, their number would seem to be what is wrong.
-  const isCounted = copies !== null && (health === 'ok' || copies < legs.length);
-  const count = isCounted ? `, ${formatCopies(copies)}` : '';
+  if (health === 'ok' && condition.isUnchecked)
+    return ` is ${state}, not checked yet: ${incident ?? 'more may be corrupt'}`;
+  const count = countCopies(condition);
   if (isOver && incident === undefined) return ` is OK again${count}`;
   const isIncidentFirst = health === 'ok' || reason === 'incident';
   return ` is ${state}${count}: ${(isIncidentFirst && incident) || problem}`;
+}
+
+/** `, 1 copy of 4 KiB`. Empty if the trouble has cost no copy, because their number would seem to be what is wrong. */
+function countCopies({ health, copies = null, affectedBytes, legs = [] }: ToldCondition): string {
+  if (copies === null || (health !== 'ok' && copies >= legs.length)) return '';
+  const extent = affectedBytes === undefined ? '' : ` of ${formatBytes(affectedBytes)}`;
+  return `, ${formatCopies(copies)}${extent}`;
 }
 
 const SUBJECT_COLUMNS_MAX = 80 - 'Subject: '.length;

@@ -33,7 +33,12 @@ import { type ByteRange, endOf, overlaps } from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
 import { CHECK_AWAITS_MARKS_MS } from '../../core/time-limits.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
-import { type CheckObstacle, type CheckTally, EMPTY_TALLY } from '../../schema/check-report.ts';
+import {
+  type CheckObstacle,
+  type CheckTally,
+  EMPTY_TALLY,
+  hasLeftOut,
+} from '../../schema/check-report.ts';
 import { GRADES } from '../../schema/damage-record.ts';
 import type { Throttle } from '../../schema/throttle.ts';
 import type { Verification } from '../checksums/heal-path.ts';
@@ -111,6 +116,8 @@ export class CheckPath {
   #tally: CheckTally = EMPTY_TALLY;
   /** Something has changed that may allow the check to lock more regions. */
   #isLockingDue = false;
+  /** The legs that were offline or stale in a region that this check has passed. */
+  #leftOut: LegMask = NO_LEGS;
   #hadUncompared = false;
   #awaitsLegs = false;
 
@@ -200,6 +207,9 @@ export class CheckPath {
     this.#cursor = request.next;
     this.#begunEnd = request.next;
     this.#tally = before;
+    // The tally of a check that is continued does not say which legs it has left out.
+    const { allLegs } = this.#state.syncMap;
+    this.#leftOut = hasSeveral(allLegs) && hasLeftOut(before) ? allLegs : NO_LEGS;
     if (repairFrom !== null && !this.#makePrimary(repairFrom)) {
       this.#refuse();
       return;
@@ -336,7 +346,8 @@ export class CheckPath {
     const { compared, skipped } = this.#tally;
     const isComplete = compared + skipped >= this.#state.geometry.regionCount;
     const trusted = this.#request?.repairFrom ?? null;
-    if (event === 'checkFinished' && isComplete) this.#state.damage.restartCounts();
+    if (event === 'checkFinished' && isComplete)
+      this.#state.damage.restartCounts(without(this.#state.syncMap.allLegs, this.#leftOut));
     this.#stateWriter.writeSoon();
     const { mismatches } = this.#state.trust;
     if (event === 'checkFinished' && trusted !== null) this.#state.damage.acceptErrors(trusted);
@@ -351,6 +362,9 @@ export class CheckPath {
 
   #count(result: keyof CheckTally, regions = 1): void {
     this.#tally = { ...this.#tally, [result]: (this.#tally[result] ?? 0) + regions };
+    if (result !== 'skipped' && result !== 'partial') return;
+    const { allLegs, onlineLegs, incompleteLegs } = this.#state.syncMap;
+    this.#leftOut = union(this.#leftOut, without(allLegs, without(onlineLegs, incompleteLegs)));
   }
 
   #countCompared(legs: LegMask, regions = 1): void {
@@ -565,9 +579,19 @@ export class CheckPath {
     trust.rewritten.noteDifference(region, endOf(mismatch) - 1);
     this.#state.eras?.noteRepair(mismatch);
     const repairs = this.#canRepair(readable);
+    if (repairs) this.#countOverwritten(mismatch);
     const event = { event: 'mismatch', region, difference: mismatch, repairs } as const;
     this.#state.emit({ kind: 'event', event });
     return repairs;
+  }
+
+  /** Checksums count corrupt blocks themselves, and a shared log does not store the count. */
+  #countOverwritten({ offset, length, hashes }: RegionDifference): void {
+    const { sums, damage, log } = this.#state;
+    if (sums !== null || log.traits.hasOtherWriters) return;
+    const good = hashes.find(({ leg }) => leg === this.#request?.repairFrom)?.sha256;
+    const bad = hashes.flatMap(({ leg, sha256 }) => (sha256 === good ? [] : leg));
+    damage.countOverwritten({ offset, length }, maskOfLegs(bad));
   }
 
   /** Equal legs can still fail a checksum together. */

@@ -212,9 +212,15 @@ export class KnownDamage {
     if (this.#healedRegions.size > HEALED_REGIONS_MAX) this.#healedRegions.delete(oldest);
   }
 
-  /** A check of all regions has finished. Legs without wrong data may be healed again. */
-  restartCounts(): void {
-    this.change(allLegs(this.#records.length), (damage) => {
+  /** Without checksums, a repair shows how much of a leg is corrupt: these legs are overwritten in `range`. */
+  countOverwritten(range: ByteRange, legs: LegMask): void {
+    const blocks = Math.ceil(range.length / this.#blockBytes);
+    this.change(legs, (damage) => ({ ...damage, failedBlocks: damage.failedBlocks + blocks }));
+  }
+
+  /** A check has read all regions of `legs`. Those without wrong data count as copies, and are healed again. */
+  restartCounts(legs: LegMask): void {
+    this.change(legs, (damage) => {
       const isLeft = damage.wrong.length + damage.suspect.length > 0;
       const isCounted = damage.failedBlocks > 0 || damage.isRescued;
       return isLeft || !isCounted ? damage : { ...damage, failedBlocks: 0, isRescued: undefined };

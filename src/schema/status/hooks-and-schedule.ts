@@ -51,6 +51,8 @@ export const checkSchedule = object({
   hours: optional(text),
   /** True if the check is due, but has not run within its hours for two weeks. Otherwise absent. */
   overdue: optional(flag),
+  /** RFC 3339: when a read or a resync found corruption. Absent once a complete check has followed. */
+  corruptionFoundAt: optional(text),
 });
 export type CheckSchedule = ValueOf<typeof checkSchedule>;
 

@@ -108,6 +108,8 @@ const LEG_READINGS = {
   damagedRanges: byteRanges,
   /** Its record of damage; null: unknown. */
   damage: nullable(object({ wrong: byteRanges, suspect: byteRanges, unreadable: byteRanges })),
+  /** Blocks that were found corrupt since a complete check last left it intact. Absent: none. */
+  failedBlocks: optional(count),
   /** So many of its blocks have failed their checksums that healing has stopped. */
   healingStopped: flag,
   /** Regions in which the leg is out of sync. */
@@ -133,6 +135,7 @@ export const NO_READINGS: LegReadings = {
   healedBlocks: undefined,
   damagedRanges: [],
   damage: { wrong: [], suspect: [], unreadable: [] },
+  failedBlocks: undefined,
   healingStopped: false,
   outOfSyncRegions: null,
   unconfirmedRegions: null,
@@ -143,11 +146,12 @@ export const NO_READINGS: LegReadings = {
 /** The readings that follow from the record of damage of a leg. */
 export function damageReadings(
   record: LegDamage,
-): Pick<LegReadings, 'damagedRanges' | 'damage' | 'healingStopped'> {
+): Pick<LegReadings, 'damagedRanges' | 'damage' | 'failedBlocks' | 'healingStopped'> {
   const { wrong, suspect, unreadable } = record;
   return {
     damagedRanges: doubtedBytes(record),
     damage: { wrong, suspect, unreadable },
+    failedBlocks: record.failedBlocks || undefined,
     healingStopped: stopsHealing(record),
   };
 }
@@ -412,6 +416,8 @@ export const mirrorStatus = object({
   unknown: listOf(text),
 });
 export type MirrorStatus = ValueOf<typeof mirrorStatus> & {
+  /** The release of the daemon that has answered. Absent if it is that of this program. */
+  readonly daemonRelease?: string | undefined;
   /** Found by the machine that asks; absent if there is none. They do not count for the health. */
   readonly obstacles?: readonly Obstacle[];
 };

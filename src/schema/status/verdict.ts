@@ -3,10 +3,10 @@
  * step. status/safety.ts decides it, and status/verdict/ puts it into words.
  */
 
-import type { ValueOf } from '../../core/json-reader.ts';
-import { count, listOf, nullable, object, oneOf, text } from '../../core/json-reader.ts';
+import type { Reader, ValueOf } from '../../core/json-reader.ts';
+import { count, listOf, nullable, object, oneOf, optional, text } from '../../core/json-reader.ts';
 
-export const verdict = object({
+const stored = object({
   /**
    *   safe      each of `legs` has all data
    *   at-risk   nothing is known to be lost, but no leg that works is sure to have all data
@@ -18,6 +18,8 @@ export const verdict = object({
   legs: listOf(count),
   /** The fewest good copies of any byte; null: not known. */
   copies: nullable(count),
+  /** Damage has left only so many bytes with `copies`, and all others have more. Otherwise absent. */
+  affectedBytes: optional(count),
   /** The id of the problem that `text` names; null: none. */
   problem: nullable(text),
   /** The index of the leg that this problem concerns; null: none. */
@@ -29,4 +31,7 @@ export const verdict = object({
   /** The first thing to do; empty if there is no problem. */
   step: text,
 });
-export type Verdict = ValueOf<typeof verdict>;
+export type Verdict = Omit<ValueOf<typeof stored>, 'affectedBytes'> &
+  Partial<Pick<ValueOf<typeof stored>, 'affectedBytes'>>;
+
+export const verdict: Reader<Verdict> = stored;

@@ -2,6 +2,7 @@
 
 import type { Attention } from '../../core/advice.ts';
 import { printable } from '../../core/printable.ts';
+import { formatBytes } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
 import { shortLegNames, withShortNames } from '../../schema/leg-names.ts';
 import type { AdviceStep } from '../../schema/status/advice-step.ts';
@@ -15,7 +16,12 @@ type Legs = Parameters<typeof shortLegNames>[0];
 
 export type SafetyWords = Pick<Verdict, 'copies'> &
   (
-    | { readonly safety: 'safe'; readonly legs: readonly number[] }
+    | {
+        readonly safety: 'safe';
+        readonly legs: readonly number[];
+        readonly affectedBytes?: number | undefined;
+        readonly isUnchecked?: boolean;
+      }
     | { readonly safety: 'at-risk' | 'lost' | 'unknown'; readonly sentence: string }
   );
 
@@ -59,15 +65,19 @@ export function wordVerdict(news: News, found: SafetyWords, legs: Legs): Verdict
   ): Pick<Verdict, 'headline' | 'text'> => {
     const subject = leg === null ? 'A leg' : (subjects[leg] ?? `Leg ${leg}`);
     const headline = news.headline.replace('LEG', () => subject);
-    const answer = wordAnswer(found, places, legs.length > 1 && !IS_BEING_COPIED.includes(problem));
+    const answer =
+      problem === 'blocks-healed' && found.safety === 'safe' && found.isUnchecked
+        ? 'The rest is not checked yet.'
+        : wordAnswer(found, places, legs.length > 1 && !IS_BEING_COPIED.includes(problem));
     return { headline, text: headline === '' ? answer : `${headline}. ${answer}` };
   };
   const names = shortLegNames(legs).map(printable);
   const ends = shortLegNames(legs, 0).map(printable);
   const choices = [word(names, names), word(ends, ends), word(names, null), word(ends, null)];
   const fitting = choices.find((one) => widthOf(one.text) <= TEXT_COLUMNS_MAX) ?? word([], null);
-  const safe = found.safety === 'safe' ? found.legs : [];
-  return { safety: found.safety, legs: safe, copies: found.copies, problem, leg, ...fitting, step };
+  const { safety, copies } = found;
+  const { legs: safe = [], affectedBytes } = found.safety === 'safe' ? found : {};
+  return { safety, legs: safe, copies, affectedBytes, problem, leg, ...fitting, step };
 }
 
 /** With these problems, there may never have been a second copy. */
@@ -83,7 +93,7 @@ function wordAnswer(
   const copies = found.copies ?? found.legs.length;
   const place = names && listWords(found.legs.map((leg) => names[leg] ?? ''));
   if (copies === 1) {
-    const one = isAfterLoss ? 'One copy is left' : 'There is one copy';
+    const one = wordOneCopy(found.affectedBytes, isAfterLoss);
     return place === null ? `${one}.` : `${one}, on ${place}.`;
   }
   return place === null || copies > found.legs.length
@@ -91,14 +101,19 @@ function wordAnswer(
     : `All data is safe on ${place}.`;
 }
 
+function wordOneCopy(affectedBytes: number | undefined, isAfterLoss: boolean): string {
+  if (affectedBytes !== undefined) return `${formatBytes(affectedBytes)} has only one copy`;
+  return isAfterLoss ? 'One copy is left' : 'There is one copy';
+}
+
 /** Keeps a verdict that is not `safe`, because its cause is more important. */
 export function withNews(
   status: { readonly verdict: Verdict; readonly legs: Legs },
   news: News,
 ): Verdict {
-  const { safety, legs, copies } = status.verdict;
+  const { safety, legs, copies, affectedBytes } = status.verdict;
   return safety === 'safe'
-    ? wordVerdict(news, { safety, legs, copies }, status.legs)
+    ? wordVerdict(news, { safety, legs, copies, affectedBytes }, status.legs)
     : status.verdict;
 }
 

@@ -71,7 +71,6 @@ test('formatStatus shows a recovery', () => {
     '  mirror: m0',
     '   state: DEGRADED, recovering (process 4711)',
     '  status: leg b.img failed a write',
-    '  action: check b.img',
     'recovery: 29.6 % of 64 MiB, 212 MiB/s, 0:00:13 to go',
     '    size: 64 MiB',
     '    slow: writes wait for the disk with the log /data/m0.log, and not for the legs',

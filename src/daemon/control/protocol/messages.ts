@@ -40,6 +40,7 @@ import { checkReport } from '../../../schema/check-report.ts';
 import { GRADES } from '../../../schema/damage-record.ts';
 import { engineEvent } from '../../../schema/event.ts';
 import { hookTest, sentAlert } from '../../../schema/status/hooks-and-schedule.ts';
+import type { MirrorStatus } from '../../../schema/status/mirror-status.ts';
 import { waitingActivation } from '../../../schema/status/mirror-status.ts';
 import { throttle } from '../../../schema/throttle.ts';
 import { daemonStatus } from '../../../upgrade/daemon-status.ts';
@@ -309,8 +310,12 @@ function readReply(value: unknown, at: string): ControlAnswer {
   if (release === undefined && !mayAnswerDeactivate(value))
     throw tooOldProcess('the daemon', [step(RESTART)]);
   try {
-    if (!isObject(value) || !('error' in value))
-      return object({ answer: controlAnswer })(value, at).answer;
+    if (!isObject(value) || !('error' in value)) {
+      const { answer } = object({ answer: controlAnswer })(value, at);
+      if (!('status' in answer) || release === RELEASE) return answer;
+      const status: MirrorStatus = { ...answer.status, daemonRelease: release };
+      return { status };
+    }
     const { code, message, hint, facts } = object({ error: controlError })(value, at).error;
     const { connections } = facts ?? {};
     throw new MirrorError(code, message, connections === undefined ? {} : { connections }, hint);
