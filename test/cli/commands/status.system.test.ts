@@ -94,9 +94,9 @@ test.each([
 });
 
 test('formatStatus prints an action once, if a standby waits for the same', () => {
-  const waiting = { standby: true, pid: 7, reason: 'for etcd', action: 'check b.img' };
+  const waiting = { standby: true, pid: 7, reason: 'for etcd', advice: RECOVERING.advice };
   const lines = formatStatus({ ...RECOVERING, waiting });
-  expect(lines.filter((line) => line.includes('action: '))).toHaveLength(1);
+  expect(lines.filter((line) => line.includes('check b.img'))).toHaveLength(1);
 });
 
 test('formatStatus shows the connection to a leg on another machine', () => {

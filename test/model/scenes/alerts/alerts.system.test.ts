@@ -3,7 +3,7 @@ import path from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { Inbox, shellCommand } from '../support/hooks.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
-import { bootNewMachine, fs, overwrite, poll, scratchDirectory } from '../support/stage.ts';
+import { bootNewMachine, fs, overwrite, pass, poll, scratchDirectory } from '../support/stage.ts';
 
 async function createMirror(legCount = 2) {
   const mirror = await ModelMirror.create(scratchDirectory(), legCount, 'zero', '--nosync');
@@ -18,6 +18,17 @@ async function createMirror(legCount = 2) {
 }
 
 beforeEach(bootNewMachine);
+
+test('the first resync of a new mirror is no alert, but pausing it is', async () => {
+  const mirror = await ModelMirror.create(scratchDirectory(), 2, 'random');
+  const inbox = await Inbox.of(mirror);
+  await mirror.do('set', 'm', 'throttle=1KiB');
+  await mirror.activate();
+  await pass(10_000);
+  expect([(await mirror.status()).health, inbox.lines]).toEqual(['degraded', []]);
+  await mirror.do('recovery', 'pause', 'm');
+  expect(await inbox.until(1)).toContain('paused');
+});
 
 test('the deactivation of a daemon that records nothing is no alert', async () => {
   const { mirror, inbox } = await createMirror();
