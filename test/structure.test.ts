@@ -338,7 +338,6 @@ test('code decides by codes and facts, and searches no sentence', () => {
   ].map((pattern) => new RegExp(pattern));
   const allowed = [
     // A daemon of protocol 1 sends these facts only as words.
-    'core/advice.ts',
     'schema/status/hooks-and-schedule.ts',
     // They were stored only as words.
     'upgrade/stored-texts.ts',

@@ -20,7 +20,7 @@ export interface Step {
   /** The text between the commands, if it is not ` && `. */
   readonly separator?: string | undefined;
   /** The command that has failed is to be repeated, with these further options. */
-  readonly retryWith?: readonly Word[];
+  readonly retryWith?: readonly Word[] | undefined;
   /** The step gives up the present data, and returns to the last backup. */
   readonly returnsToBackup?: boolean | undefined;
 }
@@ -58,6 +58,9 @@ export function retry(sentence: string, options: readonly Word[] = []): Step {
   return { sentence, commands: [], retryWith: options };
 }
 
+/** `SENTENCE, add --yes` */
+export const confirm = (sentence = 'to confirm'): Step => retry(sentence, ['--yes']);
+
 /** For a reader who has not typed the command: `SENTENCE, add OPTIONS` becomes a whole command. */
 export function withRetriesAs(
   advice: Advice,
@@ -91,10 +94,3 @@ export function formatStep({ sentence, commands, separator = ' && ', retryWith }
 }
 
 export const formatAdvice = (advice: Advice): string => advice.map(formatStep).join('; ');
-
-/** Ends the hint of CONFIRMATION_NEEDED. A daemon sends hints as text, so these words are protocol. */
-export const ADD_YES = 'add --yes';
-
-/** For a reader who confirms in another way, such as a program that uses the library. */
-export const withConfirmationAs = (hint: string, words: string): string =>
-  hint.replace(ADD_YES, words);

@@ -1,10 +1,9 @@
 /** Answers the requests of the control socket, and those of other machines, for an active mirror. */
 
 import { hostname } from 'node:os';
-import { ADD_YES } from '../core/advice.ts';
+import { command, confirm, step } from '../core/advice.ts';
 import { type ByteRanges, commonBytes } from '../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
-import { quoted } from '../core/printable.ts';
 import { byteCount } from '../core/units.ts';
 import { findLegIndex } from '../engine/changes/change-rules.ts';
 import { lineAfterRollback } from '../engine/changes/last-backup.ts';
@@ -17,7 +16,7 @@ import type { Throttle } from '../schema/throttle.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { knowingOnly } from '../status/admit.ts';
 import { refuseAcceptance } from '../status/bytes-problem.ts';
-import { areAllDeleted } from '../status/leg-problem.ts';
+import { areAllDeleted, restartWith } from '../status/leg-problem.ts';
 import { staleBytesOn } from '../status/stale-bytes.ts';
 import type { ActiveStore } from './active-store.ts';
 import { answerSettings } from './apply-settings.ts';
@@ -215,11 +214,11 @@ export class RequestHandler {
   }
 
   async #change(request: ChangeRequest, dryRun: boolean): Promise<ControlAnswer> {
-    const { change, growLegs, acceptedLoss } = request;
+    const { change, growLegs, confirmed } = request;
     if (change.change !== 'setPolicies') this.#refuseIfReadOnly();
     const newFile = dryRun ? request.newFile : undefined;
     const apply = (): Promise<ChangePlan> =>
-      this.#activeStore.change({ change, growLegs, newFile, acceptedLoss }, dryRun);
+      this.#activeStore.change({ change, growLegs, newFile, confirmed }, dryRun);
     const endsHold = change.change === 'setPolicies' && change.policies.holdOnFailure === false;
     return { plan: await (endsHold && !dryRun ? this.#withoutHold(apply) : apply()) };
   }
@@ -326,13 +325,15 @@ export class RequestHandler {
     const message = describeDeactivationLoss(paths, name, clients, known);
     if (message === null) return null;
     const attachment = attempt(() => readAttachment(paths, name));
-    const detach =
-      attachment.ok && attachment.value
-        ? `; for the attached device: mirrorctl detach ${name}`
-        : '';
+    const detach = step('for the attached device: ', command`mirrorctl detach ${name}`);
+    const copy = command`nbdcopy ${this.#mirror.exports[0] ?? ''} FILE`;
     const hint = areDeleted
-      ? `copy it first: nbdcopy ${quoted(this.#mirror.exports[0] ?? '')} FILE; to delete it, ${ADD_YES}`
-      : `stop these clients${detach}; to disconnect them, ${ADD_YES}`;
+      ? [step('copy it first: ', copy), confirm('to delete it')]
+      : [
+          step('stop these clients'),
+          ...(attachment.ok && attachment.value ? [detach] : []),
+          confirm('to disconnect them'),
+        ];
     return new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
   }
 
@@ -348,7 +349,7 @@ export class RequestHandler {
   #refuseIfReadOnly(): void {
     if (!this.#activeStore.isReadOnly) return;
     const { name } = this.#activeStore.table.definition;
-    const hint = `mirrorctl deactivate ${name} && mirrorctl activate ${name} --read-write --detach`;
+    const hint = [step('', ...restartWith(name, ['--read-write']))];
     throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, {}, hint);
   }
 

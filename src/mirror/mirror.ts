@@ -18,6 +18,7 @@ import type { LogDump } from '../forensics/log/log-dump.ts';
 import type { RollbackReport } from '../schema/backup.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import type { EngineEvent } from '../schema/event.ts';
+import type { Loss } from '../schema/loss.ts';
 import type { SettingsReport } from '../schema/settings/setting-report.ts';
 import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
 import { findValidDefinition, listMirrors, readDefinition } from '../state-dir/definition-file.ts';
@@ -172,11 +173,15 @@ export class Mirror implements MirrorAccess {
     if (!(readOnly ?? definition.readOnly)) throw readOnlyStateError(this.paths, this.name);
   }
 
-  /** Starts a daemon in the background. `flags`: those of `mirrorctl activate`. */
-  async activate(flags: readonly string[], onWaiting?: (note: string) => void): Promise<Serving> {
+  /** Starts a daemon in the background. `flags`: those of `mirrorctl activate`. `consent`: what it may lose. */
+  async activate(
+    flags: readonly string[],
+    onWaiting?: (note: string) => void,
+    consent: Loss | null = null,
+  ): Promise<Serving> {
     await refuseWaiting(this);
     const { startCommand } = await import('./activation/activate-mirror.ts');
-    return await startCommand(this, 'activate', flags, onWaiting);
+    return await startCommand(this, 'activate', flags, onWaiting, consent);
   }
 
   async prepareAttachment(options: AttachOptions): Promise<PlannedAttachment> {

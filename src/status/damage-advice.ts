@@ -88,11 +88,19 @@ export function damagedMirrorOf(status: MirrorStatus): DamagedMirror {
     isRescued: status.checksums?.awaitsCheck === true,
     beforeRepair: resumeIfPaused(status.name, status.recovery),
     legs: status.legs.map(
-      ({ path, offsetBytes, state, outOfSyncRegions, damagedRanges, damage }) => ({
+      ({
+        path,
+        offsetBytes,
+        state,
+        outOfSyncRegions,
+        damagedRanges,
+        damage,
+        failedBlocks = 0,
+      }) => ({
         path,
         offsetBytes,
         current: outOfSyncRegions === 0 ? wholeOf(status) : NO_BYTES,
-        damage: { ...NO_DAMAGE, wrong: damagedRanges, ...damage },
+        damage: { ...NO_DAMAGE, wrong: damagedRanges, ...damage, failedBlocks },
         isNew: false,
         isOnline: state !== 'out' && state !== 'missing',
       }),

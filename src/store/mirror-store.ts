@@ -24,6 +24,7 @@ import type { BackupRecord } from '../schema/backup-record.ts';
 import type { Grade } from '../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition, Policies } from '../schema/definition.ts';
 import type { LegSums } from '../schema/leg-sums.ts';
+import type { Loss } from '../schema/loss.ts';
 import type { StateFile } from '../schema/recorded-state.ts';
 import type { SettingPair } from '../schema/settings/setting-rules.ts';
 import type { RegionUse } from '../schema/status/cluster-status.ts';
@@ -207,6 +208,8 @@ export interface PreparedActivation extends PendingActivation {
   readonly isSourceAmbiguous?: boolean | undefined;
   /** The data that is lost on legs, as sentences without full stop; null if none. */
   readonly loss: string | null;
+  /** The same as a value. */
+  readonly losses: Loss;
 }
 
 export interface PreparedChange {

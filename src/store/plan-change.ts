@@ -30,8 +30,13 @@ import {
   withMovedLeg,
 } from '../engine/changes/change-rules.ts';
 import type { Answer, LegCopy } from '../engine/changes/last-copy.ts';
-import { findLastCopies, rangesInSync, wholeOf } from '../engine/changes/last-copy.ts';
-import { refuseUnnamedLoss } from '../engine/changes/unnamed-loss.ts';
+import {
+  copyOf,
+  findLastCopies,
+  lossIn,
+  rangesInSync,
+  wholeOf,
+} from '../engine/changes/last-copy.ts';
 import { isFormerCopy } from '../engine/identity/former-copy.ts';
 import { maskOfLegs } from '../engine/leg-mask.ts';
 import type { OpenDevice } from '../io/open/open-device.ts';
@@ -39,9 +44,9 @@ import { joinLosses } from '../legs/examine-legs.ts';
 import { heldLeg } from '../legs/local-or-remote.ts';
 import { type LegDamage, NO_DAMAGE, storedDamage, withNote } from '../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
-import { isSameLeg, keepsOneLeg } from '../schema/definition.ts';
-import type { LegRecord } from '../schema/recorded-state.ts';
-import { NEVER_IN_SYNC, type StateFile } from '../schema/recorded-state.ts';
+import { formatPlace, isSameLeg, keepsOneLeg } from '../schema/definition.ts';
+import { type Loss, lossOf, refuseFurtherLoss, toSend } from '../schema/loss.ts';
+import type { LegRecord, StateFile } from '../schema/recorded-state.ts';
 import { addedLeg } from '../state-dir/mirror-record.ts';
 import { formatLastCopies } from '../status/damage-advice.ts';
 import { type LogGrowth, planFileGrowth, planLogGrowth, refuseLostFiles } from './grow-devices.ts';
@@ -111,15 +116,18 @@ export interface PlannedChange extends NextMirror {
  */
 export async function planChange(
   mirror: ChangeableMirror,
-  { change: asked, growLegs, acceptedLoss }: ChangeRequest,
+  { change: asked, growLegs, confirmed }: ChangeRequest,
 ): Promise<PlannedChange> {
   const { stateFile } = mirror;
   const before = withMovedLeg(mirror.definition, asked);
   const change = await completeChange(mirror, asked);
   const definition = changeDefinition(mirror.definition, change, mirror.syncState);
   const answer = ask(mirror, change);
-  const lastCopies = formatAnswer(mirror, change, answer);
-  if (acceptedLoss !== undefined) refuseUnnamedLoss(lastCopies, acceptedLoss);
+  const words = (last: PlannedChange['answer']): string | null =>
+    joinLosses(formatAnswer(mirror, change, last), formatLoneLeg(before, definition, last));
+  const loss = words(answer);
+  const losses = [...lossIn(mirror.definition, answer), ...findOverwritten(before, definition)];
+  if (confirmed !== undefined) refuseFurtherLoss(losses, confirmed, loss);
   const isLarger = definition.sizeBytes > before.sizeBytes;
   const hasAddedLeg = previousLegs(before, definition).includes(null);
   if (isLarger || hasAddedLeg || change.change === 'moveLeg')
@@ -138,17 +146,44 @@ export async function planChange(
     fileGrowth,
     logGrowth: log === undefined ? null : planLogGrowth(before, definition, log),
   };
-  const plan = formatPlan(next, await mirror.estimateCopy(next));
+  const plan = formatPlan(next, await estimateCopy(mirror, change, next));
   const isComplete = isCompleteCopy(before, change, mirror.syncState);
-  const loss = joinLosses(lastCopies, formatLoneLeg(before, definition, answer));
   return {
     ...next,
     change,
     answer,
-    plan: { ...plan, loss, isCompleteCopy: isComplete },
-    refuseFurtherLoss: (damage) =>
-      refuseUnnamedLoss(formatAnswer(mirror, change, ask({ ...mirror, damage }, change)), loss),
+    plan: { ...plan, loss, losses: toSend(losses), isCompleteCopy: isComplete },
+    refuseFurtherLoss: (damage) => {
+      const now = ask({ ...mirror, damage }, change);
+      // A leg that returns by itself stays held, so it loses nothing.
+      if (words(now) !== null)
+        refuseFurtherLoss(lossIn(mirror.definition, now), losses, words(now));
+    },
   };
+}
+
+/** The legs that get a complete copy. For `leg clear`, that depends on what is at the path. */
+function findOverwritten(before: MirrorDefinition, next: MirrorDefinition): Loss {
+  const previous = previousLegs(before, next);
+  const added = next.legs.filter((_, leg) => previous[leg] === null);
+  return added.map((leg) => lossOf('content', formatPlace(leg), wholeOf(next)));
+}
+
+/** What other legs lack is no work of `leg clear`. */
+async function estimateCopy(
+  mirror: ChangeableMirror,
+  change: MirrorChange,
+  next: NextMirror,
+): Promise<CopyEstimate> {
+  const estimate = await mirror.estimateCopy(next);
+  if (change.change !== 'clearLeg' || change.isBlank) return estimate;
+  const { definition, outOfSync, syncState } = mirror;
+  const leg = findLegIndex(definition, change.leg);
+  const isSource = next.definition.legs[leg]?.path === estimate.sourcePath;
+  const isInSync = syncState.inSync.includes(leg) && (isSource || outOfSync !== null);
+  return isInSync
+    ? { ...estimate, copyRegions: 0, copyBytes: 0, reason: 'it is in sync' }
+    : estimate;
 }
 
 function ask(mirror: ChangeableMirror, change: MirrorChange): PlannedChange['answer'] {
@@ -196,13 +231,19 @@ function formatAnswer(
 function copyOn(mirror: ChangeableMirror, leg: LegIndex): LegCopy {
   const { definition, stateFile, syncState, outOfSync, undecided = NO_BYTES } = mirror;
   const record = stateFile?.legs[leg];
-  const isJoining = definition.legs[leg]?.stage === 'joining';
   const isCurrent = syncState.inSync.includes(leg) || syncState.current?.includes(leg);
-  const inSync = outOfSync === null || isJoining ? [] : rangesInSync(definition, outOfSync, leg);
+  const copy = copyOf(
+    definition,
+    leg,
+    record,
+    outOfSync && rangesInSync(definition, outOfSync, leg),
+  );
+  // Only the sync state knows that a leg which is recorded as complete is missing, or blank.
+  const partly = outOfSync === null ? (record?.intact ?? NO_BYTES) : copy.current;
   return {
-    current: isCurrent ? wholeOf(definition) : joinRanges([...inSync, ...(record?.intact ?? [])]),
+    ...copy,
+    current: isCurrent ? wholeOf(definition) : partly,
     damage: mirror.damage[leg] ?? NO_DAMAGE,
-    isNew: isJoining || (outOfSync !== null && record?.missesSince === NEVER_IN_SYNC),
     isOnline: syncState.online.includes(leg),
     undecided:
       record?.missesSince === null
@@ -303,7 +344,7 @@ export function isCompleteCopy(
 function formatPlan(
   { definition, fileGrowth }: Pick<NextMirror, 'definition' | 'fileGrowth'>,
   copyEstimate: CopyEstimate,
-): Omit<ChangePlan, 'isCompleteCopy' | 'loss'> {
+): Omit<ChangePlan, 'isCompleteCopy' | 'loss' | 'losses'> {
   const { legs, source, readPolicy, sizeBytes, regionSizeBytes } = definition;
   return {
     legs: legs.map(({ path, offsetBytes, stage }) => ({ path, offsetBytes, stage: stage ?? null })),

@@ -26,9 +26,11 @@ import { parseInjectedFault } from '../../io/injected-faults.ts';
 import { findGroup } from '../../io/sockets/socket-access.ts';
 import type { IoOptions } from '../../legs/data-path.ts';
 import { findLeg, resolveLeg } from '../../legs/leg-address.ts';
+import { readConsent } from '../../mirror/activation/activate-mirror.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import { HOOK_EVENTS } from '../../schema/event.ts';
+import { type Loss, refuseFurtherLoss } from '../../schema/loss.ts';
 import { HOOK, type Hook } from '../../schema/settings/setting-table.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
 import { logIntentOf, MIRROR } from '../args/common-arguments.ts';
@@ -225,7 +227,8 @@ async function detach(
   request: ActivationRequest,
   flags: Flags,
 ): Promise<ExitCode> {
-  let isConfirmed = flags.has('yes');
+  const isConfirmed = flags.has('yes');
+  let consent: Loss | null = null;
   // The daemon does not search for damage, and names only what is recorded.
   const found = isConfirmed ? await findLossOfSource(environment, flags, mirror, request) : null;
   const named = found === null ? [] : [`${mirror.name}: ${found}`];
@@ -236,15 +239,19 @@ async function detach(
   ) {
     // Members of md must not be opened for writing before the daemon holds them (`isDryRun`).
     const ahead = { ...request, dryRun: flags.has('read-write') };
-    const { notes, loss, close } = await prepareWithSource(environment, flags, mirror, ahead);
+    const { notes, loss, losses, close } = await prepareWithSource(
+      environment,
+      flags,
+      mirror,
+      ahead,
+    );
     close();
     if (loss !== null) printNotes(environment, notes);
     await confirmLoss(environment, flags, loss);
-    isConfirmed = loss !== null;
+    if (loss !== null) consent = losses;
   }
-  const { notes, exports } = await mirror.activate(childArguments(flags, isConfirmed), (note) =>
-    printNotes(environment, [note]),
-  );
+  const onWaiting = (note: string): void => printNotes(environment, [note]);
+  const { notes, exports } = await mirror.activate(childArguments(flags), onWaiting, consent);
   printNotes(
     environment,
     notes.filter((note) => !named.includes(note)),
@@ -287,8 +294,10 @@ function createHost(
     readRequest: () => requestFrom(environment, mirror, flags, null),
     async prepare(request, parent) {
       const prepared = await prepare(environment, mirror, request, flags, parent);
+      const consent = parent && readConsent(environment.env);
       try {
-        await confirmLoss(environment, flags, prepared.loss);
+        if (consent === null) await confirmLoss(environment, flags, prepared.loss);
+        else refuseFurtherLoss(prepared.losses, consent, prepared.loss);
       } catch (error) {
         prepared.close();
         throw error;
@@ -372,7 +381,8 @@ async function requestFrom(
     io: { ...request.io, faults: await faultsFrom(environment, mirror, flags) },
     source: source === null ? null : await presentPlaceOf(mirror, source, cwd),
     logIntent: logIntentOf(flags),
-    confirmed: flags.has('yes'),
+    // The plan then names its loss instead of refusing, and `prepare` compares that with the consent.
+    confirmed: flags.has('yes') || (parent !== null && readConsent(env) !== null),
     dryRun: flags.has('dry-run'),
     comparison: {
       begin: (note) => {
@@ -426,7 +436,7 @@ async function faultsFrom(
 }
 
 /** The command line of the child: all flags but `--detach`, `--state-dir` and the dashboard's. */
-function childArguments(flags: Flags, isConfirmed: boolean): string[] {
+function childArguments(flags: Flags): string[] {
   const own = ['detach', 'progress', ...Object.keys(TUI_FLAGS)];
   const given = Object.entries(command.flags).filter(
     ([name]) => flags.has(name) && !own.includes(name),
@@ -439,7 +449,7 @@ function childArguments(flags: Flags, isConfirmed: boolean): string[] {
   return [
     ...words,
     ...(flags.has('no-color') ? ['--no-color'] : []),
-    ...(isConfirmed ? ['--yes'] : []),
+    ...(flags.has('yes') ? ['--yes'] : []),
     ...['--progress', flags.value('progress') ?? 'none'],
   ];
 }

@@ -38,13 +38,30 @@ function unquote(text: string): string {
   return others.length === 0 ? (only?.[2] ?? text) : text;
 }
 
+const nameOf = (line: string): string => /^\S+:(?= )/.exec(line)?.[0] ?? '';
+
+/** For a table without a mirror. If it has only one device, the parser says what is wrong with that. */
+function refuseOtherDevices(lines: readonly string[]): void {
+  const raid = lines.find((line) => /^\S+: \d+ \d+ raid raid1\s/.test(line));
+  const count = new Set(lines.map(nameOf)).size;
+  if (count < 2) return;
+  const message = `none of the ${count} devices in the table is a dm-mirror`;
+  if (raid === undefined)
+    throw new MirrorError('TABLE_MALFORMED', message, {}, 'give a line whose target is mirror');
+  const cause = `${message}; ${nameOf(raid).slice(0, -1)} is a raid1 volume`;
+  const hint = 'deactivate it, then import its physical volumes: mirrorctl import NAME --lvm PV…';
+  throw new MirrorError('TABLE_MALFORMED', cause, {}, hint);
+}
+
 /** All lines of the only device with a mirror, so that further targets of it are still refused. */
 function chooseLine(text: string): string {
   const lines = text.split(BEFORE_NAMED_LINE).map((line) => line.trim());
-  const nameOf = (line: string): string => /^\S+:(?= )/.exec(line)?.[0] ?? '';
   const mirrors = lines.filter((line) => /^(\S+: )?\d+ \d+ mirror\s/.test(line));
   const names = new Set(mirrors.map(nameOf));
-  if (names.size === 0) return text;
+  if (names.size === 0) {
+    refuseOtherDevices(lines);
+    return text;
+  }
   if (names.size === 1) return lines.filter((line) => names.has(nameOf(line))).join('\n');
   const message = `the table has ${names.size} mirrors`;
   throw new MirrorError('TABLE_MALFORMED', message, {}, 'give the line of one of them');

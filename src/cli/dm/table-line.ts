@@ -84,7 +84,8 @@ function takeTarget(reader: LineReader): void {
   const expected = 'the target type mirror';
   const type = reader.take(expected);
   if (type === 'mirror') return;
-  const ofRaid = 'dm-raid has the format of md; for LVM: lvconvert --type mirror VG/LV';
+  const ofRaid =
+    'dm-raid has the format of md; for a raid1 volume of LVM: mirrorctl import NAME --lvm PV…';
   reader.refuse(expected, type === 'raid' ? ofRaid : '');
 }
 

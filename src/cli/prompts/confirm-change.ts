@@ -5,7 +5,7 @@
  *   plan ─▶ print ─▶ --dry-run? ─ no ─▶ loses data? ─ yes ─▶ confirm ─▶ apply
  */
 
-import { type Advice, command, formatStep, type Step, step } from '../../core/advice.ts';
+import { type Advice, command, confirm, formatStep, type Step, step } from '../../core/advice.ts';
 import {
   attempt,
   EXIT,
@@ -47,10 +47,11 @@ import { findStateFile } from '../../state-dir/state-file.ts';
 import { overrulesDegraded } from '../../status/start-alone.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
-import { formatEarlierCopy, formatRemovedLeg } from '../output/format-removed-leg.ts';
+import { formatRemovedLeg } from '../output/format-removed-leg.ts';
 import { printAnswer, printNotes } from '../output/print-answer.ts';
 import { hideOrConfirm } from './confirm-exposed.ts';
 import { confirmLoss, foreseeLoss } from './confirm-loss.ts';
+import { describeNoChange } from './no-change.ts';
 
 /** `stepAfterGrowth`: what grows the content of the mirror, for a device that is not known here. */
 export async function changeMirror(
@@ -63,6 +64,13 @@ export async function changeMirror(
   const dryRun = flags.has('dry-run');
   const planned = await mirror.prepareChange(named);
   try {
+    const noChange = await describeNoChange(mirror, planned);
+    if (noChange !== null) {
+      const plan = { ...planned.plan, copyRegions: 0, copyBytes: 0, reason: noChange };
+      const document = documentOf({ ...planned, plan, seconds: null, dryRun });
+      printAnswer(environment, flags, document, [`${mirror.name}: ${printable(noChange)}`]);
+      return EXIT.ok;
+    }
     if (planned.isActive)
       printNotes(environment, await warnBeforeChange(mirror, planned.change), mirror.name);
     await confirmPlan(environment, flags, mirror, planned);
@@ -198,9 +206,9 @@ function refuseOneLeg({ canAsk }: Environment, flags: Flags, planned: PlannedMir
   if (change.change !== 'removeLeg' || plan.loss === null || canAsk || flags.has('yes')) return;
   const leg = findLegIndex(definition, change.leg);
   const word = typedName(definition.legs, leg) ?? leg;
-  const replace = `; to replace it: mirrorctl leg replace ${definition.name} ${word} NEW`;
+  const replace = command`mirrorctl leg replace ${definition.name} ${word} NEW`;
   const canReplace = keepsOneLeg(plan.legs) && definition.legs[leg]?.stage !== 'leaving';
-  const hint = `to confirm, add --yes${canReplace ? replace : ''}`;
+  const hint = [confirm(), ...(canReplace ? [step('to replace it: ', replace)] : [])];
   throw new MirrorError('LEG_NEEDED', plan.loss, { path: change.leg.path }, hint);
 }
 
@@ -233,7 +241,14 @@ interface Outcome extends PlannedMirrorChange {
   readonly nextStep: Step | null;
 }
 
-function documentOf({ definition, change, plan, seconds, isActive, dryRun }: Outcome) {
+function documentOf({
+  definition,
+  change,
+  plan,
+  seconds,
+  isActive,
+  dryRun,
+}: Omit<Outcome, 'paths' | 'nextStep'>) {
   const facts = { mirror: definition.name, change: change.change, active: isActive, dryRun };
   const document = { schema: 'mirrorctl.change/1', ...facts, plan, secondsAtLeast: seconds };
   if (change.change !== 'failLeg' && change.change !== 'clearLeg') return document;
@@ -295,7 +310,7 @@ function formatResult(outcome: Outcome): string {
   if ('spare' in change)
     return `spare ${formatPlace(change.spare)} ${verb} ${formatSpareChange(outcome)}`;
   if (change.change === 'failLeg') {
-    return `leg ${change.leg.path} ${verb} offline, and stays so until you run leg clear; it is ${formatOfflineCopy(outcome, change.leg)}`;
+    return `leg ${change.leg.path} ${verb} offline, and stays so until you run leg clear; it is ${formatOfflineCopy(plan)}`;
   }
   if (change.change === 'moveLeg') return formatMove(change, plan, isActive, dryRun);
   if (change.change === 'clearLeg') {
@@ -330,10 +345,7 @@ function formatMove(
   return `${moved}; ${copy}`;
 }
 
-function formatOfflineCopy({ definition, plan }: Outcome, place: LegPlace): string {
-  const { offline } = definition.legs[findLegIndex(definition, place)] ?? {};
-  if (offline !== undefined) return formatEarlierCopy(offline);
-  const { isCompleteCopy } = plan;
+function formatOfflineCopy({ isCompleteCopy }: ChangePlan): string {
   if (isCompleteCopy === null) return 'no copy of one moment, because several machines write';
   return isCompleteCopy ? 'a copy of this moment' : 'out of sync, so no usable copy';
 }

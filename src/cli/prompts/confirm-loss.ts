@@ -1,5 +1,5 @@
 /** Asks the user before a command loses data; without a terminal, requires `--yes`. */
-import { ADD_YES, type Advice, formatStep, step } from '../../core/advice.ts';
+import { type Advice, confirm, formatStep } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
@@ -16,10 +16,7 @@ export async function confirmLoss(
 ): Promise<void> {
   if (loss === null || flags.has('yes')) return;
   if (!environment.canAsk) {
-    throw new MirrorError('CONFIRMATION_NEEDED', loss, {}, [
-      ...ways,
-      step(`to confirm, ${ADD_YES}`),
-    ]);
+    throw new MirrorError('CONFIRMATION_NEEDED', loss, {}, [...ways, confirm()]);
   }
   await askAboutLoss(environment, loss, ways);
 }

@@ -22,13 +22,20 @@ import {
 import { valueRuns } from '../../core/value-runs.ts';
 import {
   doubtedBytes,
+  isWidelyCorrupt,
   type LegDamage,
   mayVerify,
   NO_DAMAGE,
   withSuspect,
 } from '../../schema/damage-record.ts';
-import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
-import type { StateFile } from '../../schema/recorded-state.ts';
+import {
+  formatPlace,
+  type LegDefinition,
+  type LegPlace,
+  type MirrorDefinition,
+} from '../../schema/definition.ts';
+import { type Loss, lossOf } from '../../schema/loss.ts';
+import { hasHadData, type LegRecord, type StateFile } from '../../schema/recorded-state.ts';
 import type { ActivationPlan } from '../activation/activation-plan.ts';
 import { findLegIndex, leavesAtOnce, type MirrorChange } from './change-rules.ts';
 
@@ -99,7 +106,8 @@ export function findLastCopies<Asked extends Step>(
   known: MirrorCopies,
   step: Asked,
 ): Answer<Asked['change']> {
-  const mirror = DECIDED_BY_RECORDS.includes(step.change) ? known : withDisputes(known);
+  const disputed = DECIDED_BY_RECORDS.includes(step.change) ? known : withDisputes(known);
+  const mirror = 'leg' in step ? withoutTrustInCorruptLegs(disputed) : disputed;
   const { givenUp, atRisk, forgotten = NO_BYTES } = findRisk(mirror, step);
   const open = withoutBytes(atRisk, mirror.lost);
   const byLeg = givenUp.map((leg) => mayHave(mirror.legs[leg] as LegCopy, open));
@@ -121,11 +129,12 @@ function findLoneLeg({ definition, legs }: MirrorCopies, step: Step): number | n
   const index = findLegIndex(definition, step.leg);
   const leg = legs[index] as LegCopy;
   if (step.change === 'replaceLeg' && !leavesAtOnce(definition, step, leg.isOnline)) return null;
-  const isComplete = ({ isOnline, current }: LegCopy): boolean =>
-    isOnline && withoutBytes(wholeOf(definition), current).length === 0;
-  // Removing the successor of a leg cancels the replacement.
+  const isComplete = ({ isOnline, current, damage }: LegCopy): boolean =>
+    isOnline && !isWidelyCorrupt(damage) && withoutBytes(wholeOf(definition), current).length === 0;
+  // Removing a leg that was just added, or the successor of a leg, only cancels that change.
   const isUnfilledSuccessor = definition.legs[index - 1]?.stage === 'leaving' && !isComplete(leg);
-  if (leg.isNew || isUnfilledSuccessor || (leg.isOnline && leg.current.length === 0)) return null;
+  const isCancelled = definition.legs[index]?.stage === 'joining' || isUnfilledSuccessor;
+  if (leg.isNew || isCancelled || (leg.isOnline && leg.current.length === 0)) return null;
   const staying = legs.flatMap((one, other) => (other !== index && isComplete(one) ? [other] : []));
   return staying.length === 1 ? (staying[0] as number) : null;
 }
@@ -154,6 +163,15 @@ function withDisputes(mirror: MirrorCopies): MirrorCopies {
     const { damage } = leg;
     const wrong = mirror.hasSums ? damage.wrong : withoutBytes(damage.wrong, open);
     return { ...leg, damage: withSuspect({ ...damage, wrong }, open) };
+  });
+  return { ...mirror, legs };
+}
+
+/** A leg with widespread corruption is no sure copy of any byte until a check has read all of it. */
+function withoutTrustInCorruptLegs(mirror: MirrorCopies): MirrorCopies {
+  const legs = mirror.legs.map((leg): LegCopy => {
+    if (!isWidelyCorrupt(leg.damage)) return leg;
+    return { ...leg, damage: withSuspect(leg.damage, wholeOf(mirror.definition)) };
   });
   return { ...mirror, legs };
 }
@@ -281,21 +299,45 @@ function riskOfActivation(mirror: MirrorCopies, plan: ActivationPlan, dropsSums:
   };
 }
 
+/**
+ * The one description of a leg's data. `inSync`: where it is in sync according to a daemon or a shared log.
+ * Without that, a leg whose first copy has begun may have any byte, because no record says how far it got.
+ */
+export function copyOf(
+  definition: MirrorDefinition,
+  leg: number,
+  record: LegRecord | undefined,
+  inSync: ByteRanges | null,
+): LegCopy {
+  const { stage, offline } = definition.legs[leg] as LegDefinition;
+  const isJoining = stage === 'joining';
+  const recorded = record?.missesSince == null ? wholeOf(definition) : NO_BYTES;
+  const known = isJoining ? NO_BYTES : (inSync ?? recorded);
+  const isUnfilled = isJoining || (inSync !== null && record !== undefined && !hasHadData(record));
+  return {
+    current: joinRanges([...known, ...(record?.intact ?? NO_BYTES)]),
+    damage: record?.damage ?? NO_DAMAGE,
+    isNew: isUnfilled && record?.isFormerCopy !== true,
+    isOnline: offline === undefined,
+  };
+}
+
 export function recordedCopies(
   definition: MirrorDefinition,
   stateFile: StateFile | null,
 ): MirrorCopies {
-  const legs = definition.legs.map(({ stage, offline }, leg): LegCopy => {
-    const record = stateFile?.legs[leg];
-    const isComplete = (record?.missesSince ?? null) === null && stage !== 'joining';
-    return {
-      current: isComplete ? wholeOf(definition) : (record?.intact ?? NO_BYTES),
-      damage: record?.damage ?? NO_DAMAGE,
-      isNew: stage === 'joining',
-      isOnline: offline === undefined,
-    };
-  });
+  const legs = definition.legs.map((_, leg) => copyOf(definition, leg, stateFile?.legs[leg], null));
   return { definition, legs, lost: stateFile?.lost ?? NO_BYTES, disputed: NO_BYTES };
+}
+
+/** What the step of `answer` gives up. */
+export function lossIn({ legs }: MirrorDefinition, answer: Answer<Step['change']>): Loss {
+  const placeOf = (leg: number): string => formatPlace(legs[leg] as LegPlace);
+  return [
+    ...answer.legs.map((leg) => lossOf('last-copy', placeOf(leg), answer.ranges)),
+    ...(answer.forgotten.length > 0 ? [lossOf('record', '', answer.forgotten)] : []),
+    ...(answer.loneLeg === null ? [] : [lossOf('redundancy', placeOf(answer.loneLeg))]),
+  ];
 }
 
 /** Before the first activation only the source is in sync, unless the legs were declared equal. */

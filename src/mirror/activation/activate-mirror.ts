@@ -1,10 +1,12 @@
 /** Activates a mirror in the background: its daemon is `mirrorctl activate` in a process of its own. */
 
 import path from 'node:path';
+import { readJson } from '../../core/json-reader.ts';
 import { forWriteBack, requestFromSettings } from '../../daemon/activation-request.ts';
 import { findCertificates } from '../../daemon/listen-addresses.ts';
 import { LiveSettings } from '../../daemon/live-settings.ts';
 import { type Serving, startDaemon } from '../../daemon/process/background-process.ts';
+import { type Loss, lossReader, toSend } from '../../schema/loss.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
 import { withOwnSockets } from '../../state-dir/paths.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -29,11 +31,20 @@ export async function planActivation(
   const certificates = (): string | null => findCertificates(mirror.caller.env);
   const stored = { ...requestFromSettings(paths, name, settings, certificates), confirmed };
   const request = isWriteBack ? forWriteBack(stored) : stored;
-  const { notes, loss, close } = await mirror.prepareActivation({ ...request, dryRun: true });
+  const { notes, loss, losses, close } = await mirror.prepareActivation({
+    ...request,
+    dryRun: true,
+  });
   close();
-  const flags = ['--progress', 'none', ...(confirmed || loss !== null ? ['--yes'] : [])];
+  const flags = ['--progress', 'none', ...(confirmed ? ['--yes'] : [])];
   if (isWriteBack) flags.push('--write-back');
-  return { notes, loss, apply: () => startCommand(mirror, 'activate', flags) };
+  const consent = confirmed || loss === null ? null : losses;
+  return { notes, loss, apply: () => startCommand(mirror, 'activate', flags, undefined, consent) };
+}
+
+/** For the daemon: what the user of the command that started it has confirmed. Null: nothing was asked. */
+export function readConsent({ MIRRORCTL_CONSENT }: MirrorAccess['caller']['env']): Loss | null {
+  return MIRRORCTL_CONSENT ? readJson(MIRRORCTL_CONSENT, lossReader) : null;
 }
 
 /** Runs `mirrorctl COMMAND NAME FLAGS` in the background, until the mirror is served or attached. */
@@ -42,6 +53,7 @@ export async function startCommand(
   command: 'activate' | 'attach',
   flags: readonly string[],
   onWaiting?: (note: string) => void,
+  consent: Loss | null = null,
 ): Promise<Serving> {
   // An unknown mirror must not leave files behind.
   readDefinition(paths, name);
@@ -53,7 +65,11 @@ export async function startCommand(
   const moved = XDG_STATE_HOME && !isNamed && { XDG_STATE_HOME: path.dirname(paths.stateDir) };
   const starter = {
     cwd,
-    env: { ...env, ...moved },
+    env: {
+      ...env,
+      ...moved,
+      MIRRORCTL_CONSENT: consent === null ? undefined : JSON.stringify(toSend(consent)),
+    },
     interruption: () => caller.interruption(),
   };
   return await startDaemon(starter, paths, name, command, words, onWaiting);

@@ -1,5 +1,6 @@
 /** After a mirror has grown: waits for its attached device, and finds what must be grown next. */
 
+import { type CommandWords, command, formatStep, step } from '../../core/advice.ts';
 import { attempt } from '../../core/errors.ts';
 import { quoted } from '../../core/printable.ts';
 import { devicePath, kernelName } from '../../daemon/attach/attacher.ts';
@@ -7,7 +8,7 @@ import { findKernelDevice, kernelDeviceBytes } from '../../daemon/attach/kernel-
 import { type DeviceContent, readContent } from '../../io/identity/device-content.ts';
 import { findMountPoint } from '../../io/open/device-holders.ts';
 import { pollUntil } from '../../io/timers.ts';
-import { readAttachment } from '../../state-dir/attachment-file.ts';
+import { type Attachment, readAttachment } from '../../state-dir/attachment-file.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 
@@ -34,13 +35,15 @@ export async function followGrowth(
   const unchanged = (why: string): DeviceGrowth => {
     return { device, hasGrown: false, text: `${device} has its old size${why}` };
   };
-  const again = `stop the programs that use it, then: mirrorctl detach ${name} && mirrorctl attach ${name}`;
+  const attach = commandToAttach(name, attachment.value);
+  const detach = command`mirrorctl detach ${name}`;
+  const again = formatStep(step('stop the programs that use it, then: ', detach, attach));
   if (device !== devicePath(name)) return unchanged(`, because nbdfuse cannot grow; ${again}`);
   const index = findKernelDevice(kernelName(name));
   if (index === null || stale) return unchanged(`; ${again}`);
   if (!mirror.isActiveHere()) return unchanged(` until the next activation`);
   if (findDaemon(paths, name, 'attach') === null) {
-    return unchanged(`, because its attacher has ended; to start it: mirrorctl attach ${name}`);
+    return unchanged(formatStep(step(', because its attacher has ended; to start it: ', attach)));
   }
   const interruption = mirror.caller.interruption();
   const hasGrown = await pollUntil(() => kernelDeviceBytes(index) >= sizeBytes, {
@@ -53,6 +56,12 @@ export async function followGrowth(
   const content = readContent(device, { offsetBytes: 0, lengthBytes: sizeBytes });
   const next = stepAfterGrowth(content, `/dev/nbd${index}`, findMountPoint(device));
   return { device, hasGrown: true, text: `${device} has grown; ${next}` };
+}
+
+/** Attaches the mirror as its owner did before. */
+function commandToAttach(name: string, { mountPoint, units = [] }: Attachment): CommandWords {
+  if (mountPoint !== null) return command`mirrorctl attach ${name} --mount ${mountPoint}`;
+  return command`mirrorctl attach ${name} ${units.length > 0 ? ['--when-active'] : []}`;
 }
 
 export function stepAfterGrowth(

@@ -53,6 +53,7 @@ import {
 } from '../../legs/sources/take-over.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { formatPlace, isSameLeg } from '../../schema/definition.ts';
+import { type Loss, refuseFurtherLoss } from '../../schema/loss.ts';
 import { hasProblem } from '../../schema/status/diagnosis.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { commandsToStartCopy } from '../../schema/status/wait-advice.ts';
@@ -63,6 +64,7 @@ import { refuseForeignState } from '../../state-dir/paths.ts';
 import { readSignatures, writeSignatures } from '../../state-dir/signatures-file.ts';
 import { findStateFile } from '../../state-dir/state-file.ts';
 import { upgradeFiles } from '../../state-dir/upgrade-files.ts';
+import { lossOfContents } from '../../store/activation-loss.ts';
 import { refuseOtherPrimaryInUse } from '../check/refuse-repair-in-use.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 import { presentDefinition } from '../present-definition.ts';
@@ -81,6 +83,8 @@ export interface PlannedMirrorChange {
   /** With the places of the legs that were named. */
   readonly change: MirrorChange;
   readonly plan: ChangePlan;
+  /** What `plan.loss` says, as a value. */
+  readonly losses: Loss;
   /** What cannot be detected for a leg after the change; sentences without full stop. */
   readonly missingProtection: readonly string[];
   /** What to do instead of accepting `plan.loss`. */
@@ -312,21 +316,18 @@ async function prepareInStore(
     if (change.change === 'addLeg') await refuseUnfitServers([change.leg], false);
     if (change.change === 'replaceLeg') await refuseUnfitServers([change.by], false);
     refuseOtherLogDisk(mirror, definition, change, isActive);
-    const losses = await findLossesOf(mirror, resolved, plan, store.shared === null);
+    const findContents = (): Promise<ContentLoss[]> =>
+      findLossesOf(mirror, resolved, plan, store.shared === null);
+    const losses = await findContents();
     const mayChangeSource = change.change === 'setPrimary' || change.change === 'removeLeg';
     const status = mayChangeSource ? await readStatus(mirror) : null;
     const reason = status === null ? withVerdict(resolved, plan) : withMismatches(status, plan);
-    const taken = addedPlace(change) ?? clearedPlace(change);
-    const loss = joinLosses(
-      plan.loss,
-      taken && findBackupLoss(taken.path),
-      formatLosses(losses),
-      await findOverwrittenByNew(change, plan),
-    );
+    const loss = await formatLoss(change, plan, losses);
     return {
       definition,
       change,
-      plan: { ...plan, reason, loss },
+      plan: { ...plan, reason, loss, losses: undefined },
+      losses: [...(plan.losses ?? []), ...lossOfContents(losses)],
       missingProtection: await findUnprotected(definition, change),
       ways: [],
       adviseOnUndoing: async () => [],
@@ -335,8 +336,11 @@ async function prepareInStore(
       isActive,
       seconds: longer(estimateSeconds(plan.sourcePath, plan.copyBytes), throttledSeconds),
       apply: async () => {
+        // Only the change of an inactive mirror keeps its disks open while the question is asked.
+        const now = isActive || store.shared !== null ? await findContents() : losses;
+        refuseFurtherLoss(lossOfContents(now), lossOfContents(losses), formatLosses(now));
         await upgradeFiles(mirror.paths, mirror.name, () => mirror.definition());
-        const done = await apply(losses);
+        const done = { ...(await apply(losses)), losses: undefined };
         if (change.change === 'moveLeg') noteMovedLeg(mirror, change.leg.path, change.to.path);
         if (!isActive) await recordChange(mirror, change, definition);
         return done.reason === plan.reason ? { ...done, reason } : done;
@@ -347,6 +351,20 @@ async function prepareInStore(
     close();
     throw error;
   }
+}
+
+async function formatLoss(
+  change: MirrorChange,
+  plan: ChangePlan,
+  contents: readonly ContentLoss[],
+): Promise<string | null> {
+  const taken = addedPlace(change) ?? clearedPlace(change);
+  return joinLosses(
+    plan.loss,
+    taken && findBackupLoss(taken.path),
+    formatLosses(contents),
+    await findOverwrittenByNew(change, plan),
+  );
 }
 
 /** The change is committed, so it has succeeded even if its event cannot be recorded. */
@@ -590,6 +608,7 @@ function withCreation(
     createImage(file.path, file.sizeBytes);
     try {
       open = await prepare();
+      refuseFurtherLoss(open.losses, predicted.losses, open.plan.loss);
     } catch (error) {
       rmSync(file.path, { force: true });
       throw error;

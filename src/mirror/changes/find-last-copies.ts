@@ -10,7 +10,7 @@ import { expected, MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import type { Answer, LegCopy, MirrorCopies } from '../../engine/changes/last-copy.ts';
-import { findLastCopies, recordedCopies } from '../../engine/changes/last-copy.ts';
+import { copyOf, findLastCopies, recordedCopies } from '../../engine/changes/last-copy.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { type CheckReport, unrepairedIn } from '../../schema/check-report.ts';
 import { NO_DAMAGE, withWrong } from '../../schema/damage-record.ts';
@@ -90,12 +90,10 @@ export async function findUntriedLegs(
   const read = readStateFile(mirror.paths, definition);
   if (!read.ok) throw read.error;
   const recorded = recordedCopies(definition, read.value);
-  const legs = recorded.legs.map((copy, leg) => {
-    const record = read.value?.legs[leg];
-    // A leg gets its first generation when it is in sync.
-    const isUnfilled = copy.isNew || record?.generation === 0;
-    return { ...copy, isNew: isUnfilled && !record?.isFormerCopy };
-  });
+  // The daemon has tried each leg that is in sync there, so a first copy has not brought these bytes.
+  const legs = recorded.legs.map(({ current }, leg) =>
+    copyOf(definition, leg, read.value?.legs[leg], current),
+  );
   const answer = findLastCopies({ ...recorded, legs }, { change: 'acceptLoss', ranges });
   return { paths: answer.legs.flatMap((leg) => definition.legs[leg]?.path ?? []), answer };
 }

@@ -126,12 +126,25 @@ async function resolveIncoming(
   if (named.change !== 'clearLeg' || isKnown) {
     return { change: chooseChange(definition, leg, place, found), incoming };
   }
-  // Advice has the short name of the leg, and must work in a directory with another file of that name.
-  const shown = found?.leg ? null : onlyLegShownAs(definition.legs, word);
-  if (shown !== null) return await resolveIncoming(mirror, definition, { ...named, leg: shown });
   const moved = movedLeg(found);
+  const shown = findShownLeg(definition, word, moved);
+  if (shown !== null) return await resolveIncoming(mirror, definition, { ...named, leg: shown });
   if (moved === null) throw notALeg(definition, place, found) ?? legNotFound(definition, word);
   return { change: { change: 'moveLeg', leg: moved, to: place, isBlank: false }, incoming };
+}
+
+/**
+ * Advice has the short name of a leg, and must work in a directory with another file of that name. Null if
+ * that file is the leg itself. `moved`: the leg that has moved to the file.
+ */
+function findShownLeg(
+  { legs }: MirrorDefinition,
+  word: string,
+  moved: LegPlace | null,
+): number | null {
+  const shown = onlyLegShownAs(legs, word);
+  const leg = legs[shown ?? -1];
+  return leg !== undefined && moved !== null && isSameLeg(leg, moved) ? null : shown;
 }
 
 /** Null: a leg is added, or `leg clear` is given a new place. */

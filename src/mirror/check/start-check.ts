@@ -4,13 +4,13 @@ import { expected, MirrorError } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { formatRegions } from '../../core/sizes.ts';
 import { isRepair } from '../../daemon/check/check-recorder.ts';
-import { withAnswer } from '../../engine/changes/last-copy.ts';
-import { refuseUnnamedLoss } from '../../engine/changes/unnamed-loss.ts';
+import { lossIn, withAnswer } from '../../engine/changes/last-copy.ts';
 import { parseRanges } from '../../forensics/log/region-ranges.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { findLeg } from '../../legs/leg-address.ts';
 import { countMismatchesOutside } from '../../schema/check-report.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
+import { type Loss, refuseFurtherLoss } from '../../schema/loss.ts';
 import { parseThrottle } from '../../schema/throttle.ts';
 import { findLossOfTrust } from '../changes/find-last-copies.ts';
 import type { Mirror } from '../mirror.ts';
@@ -112,16 +112,16 @@ async function confirmRepair(
   otherLoss: string | null,
 ): Promise<AllowedCheck> {
   const { definition } = check;
-  const { loss, allowed } = await look((onLook) =>
+  const { loss, losses, allowed } = await look((onLook) =>
     findLossOfRepair(mirror, definition, request, onLook),
   );
   if (loss !== null && isConfirmed) say([loss], mirror.name);
   const repairLoss = joinLosses(await describeRepair(check, request), loss);
-  const findKnownLoss = async (): Promise<string | null> =>
-    (await findLossOfRepair(mirror, definition, request, null)).loss;
-  const known = isConfirmed ? null : await findKnownLoss();
   await confirm(joinLosses(repairLoss, otherLoss));
-  if (!isConfirmed) refuseUnnamedLoss(await findKnownLoss(), known);
+  if (!isConfirmed) {
+    const now = await findLossOfRepair(mirror, definition, request, null);
+    refuseFurtherLoss(now.losses, losses, now.loss);
+  }
   // It may have been mounted during the check or the question.
   if (request.repairFrom !== null) await refuseRepairInUse(mirror);
   return allowed;
@@ -133,20 +133,24 @@ async function confirmRepair(
  */
 export async function findLossOfRepair(
   mirror: Mirror,
-  { legs }: MirrorDefinition,
+  definition: MirrorDefinition,
   request: StartCheck,
   onLook: CheckProgress | null,
-): Promise<{ readonly loss: string | null; readonly allowed: AllowedCheck }> {
+): Promise<{
+  readonly loss: string | null;
+  readonly losses: Loss;
+  readonly allowed: AllowedCheck;
+}> {
   const { repairFrom, first, end, throttle } = request;
-  if (repairFrom === null) return { loss: null, allowed: { ...request, repairFrom } };
-  const leg = legs[repairFrom] as LegPlace;
+  if (repairFrom === null) return { loss: null, losses: [], allowed: { ...request, repairFrom } };
+  const leg = definition.legs[repairFrom] as LegPlace;
   const { loss, answer } = await findLossOfTrust(mirror, {
     leg,
     regions: { first, end },
     throttle,
     onLook,
   });
-  return { loss, allowed: withAnswer(request, answer) };
+  return { loss, losses: lossIn(definition, answer), allowed: withAnswer(request, answer) };
 }
 
 /** The leg of `--from` becomes the primary, which also changes reads outside the repaired regions. */

@@ -1,7 +1,7 @@
 /** What a `Mirror` uses of the program that has imported the library. */
 
 import { readlinkSync } from 'node:fs';
-import { withConfirmationAs } from '../../core/advice.ts';
+import { step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { sleep } from '../../io/timers.ts';
 import { locateMirror } from '../../state-dir/locate-daemon.ts';
@@ -53,7 +53,10 @@ export function errorForProgram(error: unknown, signal: AbortSignal | null): unk
   }
   const needsYes = error instanceof MirrorError && error.code === 'CONFIRMATION_NEEDED';
   if (!needsYes) return error;
-  return error.withHint(withConfirmationAs(error.hint, 'pass confirmed: true'));
+  const asCall = error.advice.map((way) =>
+    way.retryWith?.includes('--yes') ? step(`${way.sentence}, pass confirmed: true`) : way,
+  );
+  return error.withHint(asCall);
 }
 
 /** `loss`: what would be lost; null: nothing. Throws CONFIRMATION_NEEDED. */

@@ -17,12 +17,12 @@ import {
   listenAddresses,
   refuseClosed,
 } from '../../daemon/listen-addresses.ts';
-import { findLastCopies } from '../../engine/changes/last-copy.ts';
-import { refuseUnnamedLoss } from '../../engine/changes/unnamed-loss.ts';
+import { findLastCopies, lossIn } from '../../engine/changes/last-copy.ts';
 import { findGroup } from '../../io/sockets/socket-access.ts';
 import { pollUntil } from '../../io/timers.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
+import { type Loss, refuseFurtherLoss } from '../../schema/loss.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import { describeIgnored } from '../../schema/settings/ignored-settings.ts';
 import { findCarried } from '../../schema/settings/protections.ts';
@@ -239,7 +239,7 @@ async function confirmLosses(
   { before, after, changes, shared }: SettingsPlan,
 ): Promise<string[]> {
   const history = await findShorterHistory(mirror, settingsOf(before), settingsOf(after), shared);
-  const ofSums = await findLoss(mirror, changes);
+  const { words: ofSums, losses } = await findLoss(mirror, changes);
   const loss = joinLosses(
     ofSums,
     history?.needsAnswer || change.canAsk ? (history?.text ?? null) : null,
@@ -247,7 +247,8 @@ async function confirmLosses(
   if (change.dryRun) change.foresee?.(loss);
   if (loss !== null && !change.dryRun) {
     await change.confirm(loss);
-    refuseUnnamedLoss(await findLoss(mirror, changes), loss);
+    const now = await findLoss(mirror, changes);
+    refuseFurtherLoss(now.losses, losses, now.words);
   }
   return [ofSums, history?.text ?? null].filter((text) => text !== null);
 }
@@ -255,12 +256,13 @@ async function confirmLosses(
 async function findLoss(
   mirror: MirrorAccess,
   changes: SettingsReport['changes'],
-): Promise<string | null> {
+): Promise<{ readonly words: string | null; readonly losses: Loss }> {
   const sums = changes.find(({ key }) => key === 'checksums');
-  if (sums?.before !== 'on' || sums.after === 'on') return null;
+  if (sums?.before !== 'on' || sums.after === 'on') return { words: null, losses: [] };
   const copies = await withUndecidedSums(mirror, await readCopies(mirror));
   const last = findLastCopies(copies, { change: 'dropChecksums' });
-  return formatLossOfSums(copies.definition, last);
+  const { definition } = copies;
+  return { words: formatLossOfSums(definition, last), losses: lossIn(definition, last) };
 }
 
 function checkPairs({ caller }: MirrorAccess, pairs: readonly SettingPair[]): SettingPair[] {

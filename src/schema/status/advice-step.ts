@@ -8,6 +8,17 @@ const placeholder = object({ placeholder: text });
 const word: Reader<Word> = (value, at) =>
   typeof value === 'string' ? value : placeholder(value, at);
 
+/** The steps of an error, as a daemon sends them. */
+export const adviceReader = listOf(
+  object<Step>({
+    sentence: text,
+    commands: listOf(listOf(word)),
+    separator: optional(text),
+    retryWith: optional(listOf(word)),
+    returnsToBackup: optional(flag),
+  }),
+);
+
 const adviceStep = object({
   /** The whole step in words. */
   text,

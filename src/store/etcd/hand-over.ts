@@ -10,7 +10,7 @@
 import { RESERVED } from '../../cluster/rules/reservation.ts';
 import { PLACE_KEYS, placeOf } from '../../cluster/rules/succession.ts';
 import { find } from '../../cluster/rules/transaction.ts';
-import { ADD_YES, command, step } from '../../core/advice.ts';
+import { command, confirm, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { StoreHost, Succession } from '../../daemon/active-store.ts';
@@ -201,7 +201,7 @@ export class HandOver implements Succession {
     const { node, to, loss } = plan;
     if (dryRun || plan.isThere) return plan;
     if (loss !== null && !confirmed) {
-      throw new MirrorError('CONFIRMATION_NEEDED', loss, {}, `to confirm, ${ADD_YES}`);
+      throw new MirrorError('CONFIRMATION_NEEDED', loss, {}, [confirm()]);
     }
     await this.#leave(node, notice('handed-over', 'plain', `handed over to ${to}`, { host: to }));
     return plan;

@@ -6,7 +6,7 @@
 import type { LogSummary, NodeSummary } from '../../cluster/rules/log-summary.ts';
 import { find } from '../../cluster/rules/transaction.ts';
 import { GAP_KEYS, type Gap, judgeGap } from '../../cluster/rules/writes-in-gap.ts';
-import { ADD_YES } from '../../core/advice.ts';
+import { confirm } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { ActiveStore } from '../../daemon/active-store.ts';
@@ -14,10 +14,12 @@ import type { ActivationWait } from '../../daemon/control-sockets.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import { findLegIndex } from '../../engine/changes/change-rules.ts';
 import { LINE_AFTER_SOURCE } from '../../engine/changes/last-backup.ts';
+import { wholeOf } from '../../engine/changes/last-copy.ts';
 import { closeDevices } from '../../io/open/open-device.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { rememberAddresses } from '../../legs/remote/own-address.ts';
 import { isSameLeg, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
+import { type Loss, lossOf, refuseFurtherLoss } from '../../schema/loss.ts';
 import { describePartial, isPartial } from '../../schema/partial-leg.ts';
 import { BackupFile, TroubleFile } from '../../state-dir/health-file.ts';
 import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
@@ -67,21 +69,39 @@ export async function prepareJoin(
     (await StoredMirror.with(known, (one) => new RollbackHold(paths, one).findObstacle()));
   const partial = await findPartialSource(definition, source);
   const missed = source && describeMissedWrites(log, definition, source);
+  const overwritten = await findOverwritten(log, definition, source);
+  const doubts = [rollback, partial, missed].some((one) => one !== null);
   return {
     // Otherwise the store says what it has found, and the servers are asked only once.
     notes: dryRun ? [...(await predict(request, log, definition)), ...clientsAfter(gap).notes] : [],
     loss: joinLosses(rollback, partial && describePartial(partial), loss, missed, question),
-    acquire: (wait) =>
-      acquire(
-        known,
-        { ...request, confirmed: isConfirmed },
-        lock,
-        wait,
-        rollback !== null,
-        partial,
-      ),
+    losses: [...overwritten, ...findOtherLosses(doubts, question !== null)],
+    acquire: async (wait) => {
+      // Nothing locks the legs while the question is asked.
+      refuseFurtherLoss(await findOverwritten(log, definition, source), overwritten, loss);
+      const confirmed = { ...request, confirmed: isConfirmed };
+      return await acquire(known, confirmed, lock, wait, rollback !== null, partial);
+    },
     close: () => lock.release(),
   };
+}
+
+const findOtherLosses = (isSourceInDoubt: boolean, dropsClients: boolean): Loss => [
+  ...(isSourceInDoubt ? [lossOf('newer-writes')] : []),
+  ...(dropsClients ? [lossOf('clients')] : []),
+];
+
+/** A leg that is away keeps its version, so only the others are overwritten. */
+async function findOverwritten(
+  log: LogSummary,
+  definition: MirrorDefinition,
+  source: LegPlace | null,
+): Promise<Loss> {
+  if (source === null) return [];
+  const { verdicts } = await examineSharedLegs(log, definition);
+  return definition.legs
+    .filter((leg, index) => verdicts[index] !== null && !isSameLeg(leg, source))
+    .map(({ path }) => lossOf('content', path, wholeOf(definition)));
 }
 
 /** Null: the log knows of no write that the source lacks. */
@@ -145,7 +165,7 @@ async function acquire(
     // Another machine may have written since the activation was prepared.
     const { question } = activeStore.clients;
     if (question !== null && !request.confirmed) {
-      throw new MirrorError('CONFIRMATION_NEEDED', question, {}, `to confirm, ${ADD_YES}`);
+      throw new MirrorError('CONFIRMATION_NEEDED', question, {}, [confirm()]);
     }
     activeStore.clients.commit();
     return activeStore;

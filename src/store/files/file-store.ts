@@ -10,6 +10,7 @@ import type { ChangePlan, ChangeRequest } from '../../daemon/control/protocol/ch
 import { eraseLabels, joinLosses } from '../../legs/examine-legs.ts';
 import { type Grade, storedDamage, withoutNote } from '../../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition, Policies } from '../../schema/definition.ts';
+import { lossOf } from '../../schema/loss.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { isOfLaterVersion } from '../../state-dir/json-file.ts';
 import { locateSockets } from '../../state-dir/locate-daemon.ts';
@@ -79,7 +80,11 @@ export class FileStore implements MirrorStore {
     );
     if (request.readOnly ?? this.#definition.readOnly)
       return { ...prepared, notes: [...prepared.notes, ...unknownLegs] };
-    return { ...prepared, loss: joinLosses(...unknownLegs, prepared.loss) };
+    const losses = [
+      ...prepared.losses,
+      ...(unknownLegs.length > 0 ? [lossOf('newer-writes')] : []),
+    ];
+    return { ...prepared, loss: joinLosses(...unknownLegs, prepared.loss), losses };
   }
 
   async #explain(error: unknown): Promise<never> {
@@ -103,10 +108,10 @@ export class FileStore implements MirrorStore {
     }
     const socket = filePath(locateSockets(this.#paths, name), name, 'controlSocket');
     const change = async (confirmed: ChangePlan | null): Promise<ChangePlan> => {
-      const options = { dryRun: confirmed === null, acceptedLoss: confirmed?.loss };
+      const consent = { confirmed: confirmed?.losses, acceptedLoss: confirmed?.loss };
       const answer = await askDaemon(
         socket,
-        { ask: 'change', ...request, ...options },
+        { ask: 'change', ...request, ...consent, dryRun: confirmed === null },
         CHANGE_MS_MAX,
       );
       return requireAnswer(name, answer, 'plan').plan;

@@ -67,6 +67,7 @@ import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { formatLossOfSums } from '../../status/damage-advice.ts';
+import { lossOfActivation } from '../activation-loss.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
 import { degradedError } from '../refuse-degraded.ts';
@@ -127,6 +128,7 @@ export async function prepareActivation(
     return {
       notes: [...notes, ...described, ...(checks?.notes ?? []), ...sums.notes, ...clients.notes],
       loss: joinLosses(loss, formatLosses(losses), clients.question),
+      losses: lossOfActivation(definition, plan, answer, losses, clients.question !== null),
       isSourceAmbiguous: plan.isSourceAmbiguous,
       acquire: async () => {
         if (newLog !== null) devices.push(...openNewLog(definition, newLog, isReadOnly));

@@ -35,6 +35,8 @@ test.each([
     'several targets',
   ],
   ['0 16384 raid raid1 3 0 region_size 1024 2 - a - b', 'the format of md'],
+  [`vg-lv: 0 8192 raid raid1 3 0 region_size 4096 2 a b c d\n${OTHER}`, 'import NAME --lvm'],
+  [`${OTHER}\nswap: 0 8192 linear 8:16 0`, 'none of the 2 devices'],
   ['m: 0 16384 mirror 2 a b 16/16 1 AA 3 disk log A', 'a line of dmsetup status'],
 ])('%j is refused: %s', (text, reason) => {
   const result = attempt(() => parsePastedTable(text));

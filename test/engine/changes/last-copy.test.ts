@@ -71,6 +71,10 @@ test.each<[string, Step, LegCopy[]]>([
   expect(lostBy(step, legs)).toEqual([]);
 });
 
+test('a leg with widespread corruption is no sure copy of anything', () => {
+  expect(lostBy(REMOVE, [damaged({ failedBlocks: 1_000_000 }), GOOD])).toEqual(wholeOf(HOME));
+});
+
 test('the ranges in sync follow the bit of the leg, and end with the mirror', () => {
   const definition = { ...HOME, regionSizeBytes: byteCount(10), sizeBytes: byteCount(45) };
   expect(rangesInSync(definition, Uint16Array.of(0, 1, 2, 0, 1), 1)).toEqual([

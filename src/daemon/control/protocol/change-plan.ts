@@ -2,9 +2,20 @@
  * A change of a mirror as a request, and its plan as the daemon or, offline, the command line
  * computes it.
  */
+
 import type { ValueOf } from '../../../core/json-reader.ts';
-import { count, flag, listOf, nullable, object, oneOf, text } from '../../../core/json-reader.ts';
+import {
+  count,
+  flag,
+  listOf,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  text,
+} from '../../../core/json-reader.ts';
 import type { MirrorChange } from '../../../engine/changes/change-rules.ts';
+import { type Loss, lossReader } from '../../../schema/loss.ts';
 
 export interface ChangeRequest {
   readonly change: MirrorChange;
@@ -12,7 +23,9 @@ export interface ChangeRequest {
   readonly growLegs: boolean;
   /** The path of a leg that does not exist yet and counts as empty. Such a plan is never applied. */
   readonly newFile?: string | undefined;
-  /** The `loss` of the plan that was confirmed. The change is refused if it would now lose other data. */
+  /** The `losses` of the confirmed plan. The change is refused if it would now lose more. */
+  readonly confirmed?: Loss | undefined;
+  /** The `loss` of that plan, which a daemon of 0.9.0 compares instead. */
   readonly acceptedLoss?: string | null | undefined;
 }
 
@@ -44,6 +57,8 @@ export const changePlan = object({
   lengthens: listOf(lengthenedFile),
   /** The data that would be lost, as a sentence without full stop; null if none. */
   loss: nullable(text),
+  /** The same as a value. */
+  losses: optional(lossReader),
   /** The added leg was not written since the mirror removed it, so it holds only old data of it. */
   isFormerLeg: flag,
   /**

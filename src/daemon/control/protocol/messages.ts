@@ -39,6 +39,8 @@ import { backupReport } from '../../../schema/backup-record.ts';
 import { checkReport } from '../../../schema/check-report.ts';
 import { GRADES } from '../../../schema/damage-record.ts';
 import { engineEvent } from '../../../schema/event.ts';
+import { lossReader } from '../../../schema/loss.ts';
+import { adviceReader } from '../../../schema/status/advice-step.ts';
 import { hookTest, sentAlert } from '../../../schema/status/hooks-and-schedule.ts';
 import type { MirrorStatus } from '../../../schema/status/mirror-status.ts';
 import { waitingActivation } from '../../../schema/status/mirror-status.ts';
@@ -132,6 +134,7 @@ const controlRequest = tagged('ask', {
     growLegs: flag,
     /** See `ChangeRequest`; ignored except in a dry run. */
     newFile: optional(text),
+    confirmed: optional(lossReader),
     acceptedLoss: optional(nullable(text)),
     /** Answer with the plan and change nothing. */
     dryRun: flag,
@@ -259,6 +262,8 @@ const controlError = object({
   code: errorCode,
   message: text,
   hint: text,
+  /** The steps of `hint`. */
+  advice: optional(adviceReader),
   /** Those by which a command words its advice. */
   facts: optional(object({ connections: optional(count) })),
 });
@@ -288,8 +293,9 @@ export function encodeAnswer(answer: ControlAnswer): string {
   return `${JSON.stringify({ version: VERSION, release: RELEASE, answer })}\n`;
 }
 
-export function encodeError({ code, message, hint, facts: { connections } }: MirrorError): string {
-  const error = { code, message, hint, facts: { connections } };
+export function encodeError({ code, message, hint, advice, facts }: MirrorError): string {
+  const { connections } = facts;
+  const error = { code, message, hint, advice, facts: { connections } };
   return `${JSON.stringify({ version: VERSION, release: RELEASE, error })}\n`;
 }
 
@@ -316,9 +322,14 @@ function readReply(value: unknown, at: string): ControlAnswer {
       const status: MirrorStatus = { ...answer.status, daemonRelease: release };
       return { status };
     }
-    const { code, message, hint, facts } = object({ error: controlError })(value, at).error;
+    const { code, message, hint, advice, facts } = object({ error: controlError })(value, at).error;
     const { connections } = facts ?? {};
-    throw new MirrorError(code, message, connections === undefined ? {} : { connections }, hint);
+    throw new MirrorError(
+      code,
+      message,
+      connections === undefined ? {} : { connections },
+      advice ?? hint,
+    );
   } catch (fault) {
     if (!(fault instanceof JsonFault)) throw fault;
     throw malformedAnswer(fault, release);

@@ -141,7 +141,13 @@ test('an error of the daemon is thrown by the decoder', () => {
   expect(JSON.parse(line)).toEqual({
     version: 1,
     release: RELEASE,
-    error: { code: 'REGION_UNKNOWN', message: 'no region 9', hint: 'there are 8', facts: {} },
+    error: {
+      code: 'REGION_UNKNOWN',
+      message: 'no region 9',
+      hint: 'there are 8',
+      advice: [{ sentence: 'there are 8', commands: [] }],
+      facts: {},
+    },
   });
   expect(() => decodeAnswer(line)).toThrow(
     expect.objectContaining({
