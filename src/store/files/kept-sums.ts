@@ -24,6 +24,8 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
   readonly #isReadOnly: boolean;
   /** The file in `checksums-dir`, if it was missing at the start. */
   readonly #absent: string | null;
+  /** The table could not be restored from a leg. An empty one would replace the copies on the legs. */
+  #awaitsRestore = false;
 
   /** Moves the file first, if its setting has changed. */
   constructor(request: ActivationRequest, definition: MirrorDefinition, isReadOnly: boolean) {
@@ -52,6 +54,7 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
   /** True if a full disk has prevented new checksums, and now has room for their journal. */
   mayBegin({ sizeBytes }: MirrorDefinition): boolean {
     const { paths, name } = this.#request;
+    if (this.#awaitsRestore) return false;
     if (this.error === null || !isOfFullDisk(this.error) || hasSumsFile(paths, name)) return false;
     return findRoom(path.dirname(sumsPath(paths, name))) > 2 * chooseJournalBytes(sizeBytes);
   }
@@ -67,12 +70,15 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
     const restored = restoreLostSums(paths, definition, stateFile, missing, directory);
     if (restored === null) return input;
     this.notes.push(restored.note);
+    this.error = restored.error;
+    this.#awaitsRestore = restored.error !== null;
     return { ...input, stateFile: restored.stateFile };
   }
 
   override plan(input: PlanInput, plan: ActivationPlan): void {
     // The owner wants to see what that leg has, and not what the other legs have instead.
     if (this.#isReadOnly && input.source !== null) return;
+    if (this.#awaitsRestore) return;
     super.plan(input, plan);
     const reason = this.resumed?.adoptedBecause;
     if (reason === undefined) return;
@@ -98,7 +104,8 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
     isStored = false,
   ): SumsStart | 'same' | null {
     const { paths, name, settings } = this.#request;
-    const isLeftOut = !this.isInUse && this.error !== null && hasSumsFile(paths, name);
+    const hasTable = this.#awaitsRestore || hasSumsFile(paths, name);
+    const isLeftOut = !this.isInUse && this.error !== null && hasTable;
     if (isLeftOut && settings.current.checksums) return null;
     return super.next(definition, activation, isStored);
   }

@@ -1,6 +1,6 @@
 /** Gives a mirror the checksums of a copy on one of its legs: at an import, or at a start that has lost its table. */
 import { bytesIn } from '../../core/byte-ranges.ts';
-import { attempt } from '../../core/errors.ts';
+import { attempt, type MirrorError } from '../../core/errors.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { copySums, usedParts } from '../../legs/server/sums/stored-leg-sums.ts';
 import { type ChosenCopy, chooseCopy } from '../../legs/sum-copies/choose-copy.ts';
@@ -55,9 +55,16 @@ export function describeRestoredSums({ copy, rescued }: ChosenCopy): string {
   return `${taken}; another program seems to have written to ${written}, so no block is healed until you decide`;
 }
 
+interface RestoreOutcome {
+  readonly stateFile: StateFile;
+  readonly note: string;
+  /** Set if the copies are all that is left of the checksums. */
+  readonly error: MirrorError | null;
+}
+
 /**
- * For an activation that has locked the legs, apart from the `missing` ones. Null: the table is intact, no leg has
- * a copy, or that cannot be stored. `directory`: the setting `checksums-dir`.
+ * For an activation that has locked the legs, apart from the `missing` ones. Null: the table is intact, or no leg
+ * has a copy. `directory`: the setting `checksums-dir`.
  */
 export function restoreLostSums(
   paths: StatePaths,
@@ -65,7 +72,7 @@ export function restoreLostSums(
   stateFile: StateFile,
   missing: ReadonlyMap<number, unknown>,
   directory: string | null,
-): { readonly stateFile: StateFile; readonly note: string } | null {
+): RestoreOutcome | null {
   const loss = findLoss(paths, definition.name);
   if (loss === null) return null;
   const legs = stateFile.legs
@@ -86,7 +93,8 @@ export function restoreLostSums(
     ? describeRestoredSums(chosen)
     : `the copy on ${chosen.copy.leg.path} cannot be restored: ${restored.error.message}`;
   const note = `${definition.name}: ${loss.reason}; ${outcome}`;
-  return { stateFile: findStateFile(paths, definition) ?? stateFile, note };
+  const error = restored.ok || !loss.isTotal ? null : restored.error;
+  return { stateFile: findStateFile(paths, definition) ?? stateFile, note, error };
 }
 
 const isDiskMissing = (paths: StatePaths, name: string): boolean =>

@@ -4,6 +4,7 @@ import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { copyPosition } from '../../../../src/io/identity/copy-room.ts';
 import type { NbdClient } from '../../../../src/nbd/client/nbd-client.ts';
+import { HOST } from '../../machine/scheduler.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { ModelLeg } from '../support/model-leg.ts';
 import { ModelMirror } from '../support/model-mirror.ts';
@@ -16,6 +17,7 @@ import {
   pass,
   poll,
   scratchDirectory,
+  stage,
 } from '../support/stage.ts';
 import { BLOCK, damage, IO_ERROR, RESCUE_MS } from '../support/summed-mirror.ts';
 
@@ -168,6 +170,20 @@ describe.each(KINDS)('on %s', (kind) => {
     if (how === 'deleted') fs.unlinkSync(table);
     else damage(table, 0);
     corrupt(legs[0]);
+    expect(await read(await mirror.serve())).toEqual(block(1));
+  });
+
+  test('a start that has no room to restore the table keeps the copies', async () => {
+    const { mirror, legs } = await stoppedMirror(kind);
+    fs.unlinkSync(path.join(mirror.stateDir, 'm.sums'));
+    const { crowdedDisks } = stage.machine.kernel;
+    const isOnIt = (directory: string) => directory === mirror.stateDir;
+    crowdedDisks.set(HOST, { isOnIt, freePages: 0 });
+    await mirror.serve();
+    crowdedDisks.clear();
+    corrupt(legs[0]);
+    await pass(10 * COPIED_MS);
+    await mirror.do('deactivate', 'm', '--yes');
     expect(await read(await mirror.serve())).toEqual(block(1));
   });
 
