@@ -57,7 +57,7 @@ const keys = object<StateFile>(
     lost: optional(byteRanges),
     hints: optional(byteRanges),
     isIncomplete: optional(flag),
-    isOutdated: optional(flag),
+    outdatedBefore: optional(count),
     unjournaled: optional(byteRanges),
     grownFrom: optional(count),
     differsInFreeSpace: optional(flag),

@@ -60,6 +60,7 @@ export function createNextEngine(
       ? withNote(NO_DAMAGE, 'unexplained', load.records?.[leg]?.unexplained ?? [])
       : damageWithin(trust.damage.of(old), geometry.sizeBytes),
   );
+  const isResized = geometry.sizeBytes !== before.state.geometry.sizeBytes;
   const knowledge: Knowledge = {
     geometry,
     log,
@@ -75,7 +76,8 @@ export function createNextEngine(
     differsInFreeSpace: trust.differsInFreeSpace,
     foreignBytes: trust.foreignBytes,
     isIncomplete: trust.isIncomplete,
-    isOutdated: trust.isOutdated,
+    // A resize gives the records of the journal other positions.
+    outdatedBefore: trust.outdatedBefore && (isResized ? 0 : trust.outdatedBefore),
     addedFrom: Math.min(trust.addedFrom, before.state.geometry.sizeBytes),
     hasUnreportedLoss: members.hasUnreportedLoss,
   };

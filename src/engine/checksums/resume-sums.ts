@@ -29,6 +29,7 @@ import {
   isOtherLog,
   type PlanInput,
 } from '../activation/activation-plan.ts';
+import { wholeOf } from '../changes/last-copy.ts';
 import { DiskLog } from '../log/disk-log.ts';
 import type { StoredTable } from './stored-table.ts';
 
@@ -52,8 +53,11 @@ export interface Doubt {
   readonly undecided: ByteRanges;
   /** The journal may lack flushed writes there. */
   readonly isIncomplete: boolean;
-  /** It is also known that the legs were written without it, so a failed checksum is no sign of corruption. */
-  readonly isOutdated?: boolean | undefined;
+  /**
+   * It is also known that the legs were written without it, so a failed checksum is no sign of corruption. That
+   * does not hold for a block with a record from this position of the journal on.
+   */
+  readonly outdatedBefore?: number | undefined;
 }
 
 export const NO_DOUBT: Doubt = { undecided: NO_BYTES, isIncomplete: false };
@@ -96,11 +100,14 @@ export function resumeSums(
   const age = findAge(stored, facts, plan);
   if (age !== null && found.every((leg) => leg?.isEmpty)) return 'the legs are empty';
   const { table, doubt } = replayCrash(stored, facts, plan);
-  if (age === null) return { table: resizeSums(table, definition.sizeBytes), doubt };
+  const resized = resizeSums(table, definition.sizeBytes);
+  // A resize gives the records other positions, so any of them may be that of a write through the mirror.
+  const kept = resized === table || !doubt.outdatedBefore ? doubt : { ...doubt, outdatedBefore: 0 };
+  if (age === null) return { table: resized, doubt: kept };
   const undecided = joinRanges([...doubt.undecided, ...(age.ranges ?? wholeOf(definition))]);
-  const isOutdated = age.isOutdated || doubt.isOutdated;
-  const wider = { undecided, isIncomplete: true, isOutdated };
-  return adoptTable(table, definition.sizeBytes, wider, age.reason);
+  const outdatedBefore = age.isOutdated ? resized.content.ring.end : kept.outdatedBefore;
+  const wider = { undecided, isIncomplete: true, outdatedBefore };
+  return adoptTable(resized, definition.sizeBytes, wider, age.reason);
 }
 
 /** For a table that may be older than the data. */
@@ -129,9 +136,20 @@ function replayCrash(stored: StoredSums, facts: FoundFacts, plan: SumsPlan): Res
   if (undecided.length === 0) return { table, doubt: NO_DOUBT };
   const isIncomplete =
     table.isDamaged || unjournaled.length > 0 || stateFile?.isIncomplete === true;
-  // The crashed session has written blocks with checksums, and their corruption must not pass without a grade.
-  const isOutdated = stateFile?.isOutdated && !stateFile.open;
-  return { table, doubt: { undecided, isIncomplete, isOutdated } };
+  const outdatedBefore = keepOutdated(stateFile, table, unjournaled);
+  return { table, doubt: { undecided, isIncomplete, outdatedBefore } };
+}
+
+/** After a checkpoint or a loss of records, the journal no longer shows what a crashed session has written. */
+function keepOutdated(
+  stateFile: StateFile | null,
+  table: StoredTable,
+  unjournaled: ByteRanges,
+): number | undefined {
+  const position = stateFile?.outdatedBefore;
+  if (position === undefined || table.isDamaged) return undefined;
+  const hasAllRecords = unjournaled.length === 0 && table.content.ring.start <= position;
+  return hasAllRecords || !stateFile?.open ? position : undefined;
 }
 
 /** Null: the table is current. */
@@ -171,10 +189,6 @@ function findAgeOfSource(
   return ranges.length === 0 ? null : { reason, isOutdated: true, ranges };
 }
 
-const wholeOf = ({ sizeBytes }: { readonly sizeBytes: number }): ByteRanges => [
-  { offset: 0, length: sizeBytes },
-];
-
 /** The labels say that the last activation could write neither its journal nor its state file. */
 function wasVoid({ stateFile, found }: Pick<PlanInput, 'stateFile' | 'found'>): boolean {
   return found.some(
@@ -189,8 +203,8 @@ function wasVoid({ stateFile, found }: Pick<PlanInput, 'stateFile' | 'found'>): 
 export function withDoubt(stateFile: StateFile, doubt: Doubt | undefined): StateFile {
   if (doubt === undefined || doubt.undecided.length === 0) return stateFile;
   const isIncomplete = doubt.isIncomplete || undefined;
-  const isOutdated = doubt.isOutdated || undefined;
-  return { ...stateFile, hints: coarser(doubt.undecided), isIncomplete, isOutdated };
+  const { outdatedBefore } = doubt;
+  return { ...stateFile, hints: coarser(doubt.undecided), isIncomplete, outdatedBefore };
 }
 
 export const resizeSums = (table: StoredTable, sizeBytes: number): StoredTable =>

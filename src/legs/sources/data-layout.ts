@@ -15,7 +15,7 @@ import {
 } from '../../core/json-reader.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import { findLvmLabel, readLvm } from '../../forensics/foreign/lvm-volume.ts';
-import { hasPartitions, MBR_ENTRIES } from '../../io/identity/boot-sector.ts';
+import { MBR_ENTRIES } from '../../io/identity/boot-sector.ts';
 import {
   type PoolMember,
   poolMember,
@@ -72,10 +72,6 @@ export function furthestOf<Header extends VolumeHeader>(headers: readonly Header
   const reach = ({ endBytes }: Header): number => endBytes ?? Number.MAX_SAFE_INTEGER;
   return headers.toSorted((one, other) => reach(other) - reach(one))[0] ?? null;
 }
-
-/** True if the leg's file systems are further inside, so that mounting one leaves the leg's `head` unchanged. */
-export const hidesMounts = (head: Buffer): boolean =>
-  readLuks(head) !== null || findLvmLabel(head) !== null || hasPartitions(head);
 
 /** `type`: as blkid reports it. The kinds of ext differ only in their features. */
 export function isOfType(header: VolumeHeader, type: string): boolean {
@@ -166,7 +162,7 @@ async function readPhysicalVolume(head: Buffer, read: ReadBytes): Promise<Volume
 }
 
 /** The header says where the encrypted data begins. That data goes on to the end of the device. */
-function readLuks(head: Buffer): VolumeHeader | null {
+export function readLuks(head: Buffer): VolumeHeader | null {
   if (!hasText(head, 0, 'LUKS\xba\xbe')) return null;
   const luks = { type: 'crypto_LUKS', endBytes: null };
   if (head.readUInt16BE(6) === 1)

@@ -9,8 +9,8 @@
  *   is not       any                     the same; and only a repair overwrites a leg that stands out
  *
  * A leg is a plain disk, so its owner may have mounted it. The time of an image shows that. For a disk, only
- * its first megabyte does, where file systems note a mount. Under LUKS, LVM or a partition table nothing
- * does, so the checksums of such a disk are never exact.
+ * the heads of its file systems do (failing-head.ts). LUKS may hide some, so the checksums of such a disk are
+ * never exact.
  */
 import type { BigIntStats } from 'node:fs';
 import { NO_BYTES } from '../../core/byte-ranges.ts';
@@ -20,7 +20,7 @@ import type { StoredTable } from '../../engine/checksums/stored-table.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { legStamp } from '../../io/identity/leg-identity.ts';
 import type { LegExtent } from '../leg.ts';
-import { findFailingHead, headShowsMounts } from './failing-head.ts';
+import { findFailingHeads, headsShowMounts } from './failing-head.ts';
 import { type CopiedTable, type FoundCopy, findCopy, findImage, tableOf } from './read-copy.ts';
 
 /** A power cut can lose the latest times of modification. */
@@ -63,15 +63,21 @@ export function chooseCopy(
     : current.filter((leg) => standsOut(leg, current, copies, table));
   const areAllWritten = written.length > 0 && written.length === current.length;
   const whole = [{ offset: 0, length: table.layout.sizeBytes }];
-  const isWatched = (leg: LegExtent): boolean => imageStat(leg) !== null || headShowsMounts(leg);
+  const isWatched = (leg: LegExtent): boolean => imageStat(leg) !== null || headsShowMounts(leg);
   const doubt =
     isLatest(copy) && !areAllWritten && current.every(isWatched)
       ? { undecided: NO_BYTES, isIncomplete: false }
       : { undecided: whole, isIncomplete: true };
   // Images that were only copied have new times, too, but their checksums decide.
   const rescued = areAllWritten ? written.filter((leg) => failing(leg, table).length > 0) : written;
-  const isOutdated = isLatest(copy) && rescued.length === current.length;
-  return { ...copied, copy, isLatest: isLatest(copy), doubt: { ...doubt, isOutdated }, rescued };
+  const outdatedBefore = isLatest(copy) && rescued.length === current.length ? 0 : undefined;
+  return {
+    ...copied,
+    copy,
+    isLatest: isLatest(copy),
+    doubt: { ...doubt, outdatedBefore },
+    rescued,
+  };
 }
 
 function isWrittenSinceSeal(
@@ -114,6 +120,6 @@ function imageStat(leg: LegExtent): BigIntStats | null {
 
 /** The offsets of the blocks. What cannot be read is no evidence. */
 function failing(leg: LegExtent, table: StoredTable): number[] {
-  const blocks = attempt(() => findFailingHead(leg, table));
+  const blocks = attempt(() => findFailingHeads(leg, table));
   return blocks.ok ? blocks.value.map(({ offset }) => offset) : [];
 }

@@ -1,9 +1,9 @@
 /**
  * The state file lists free space that must read as zeroes (engine/free-space/foreign-list.ts). Another program
  * may have stored files there since, so the list is dropped at any sign of that: a leak is better than a loss.
- * Disks have no stamp that outlasts a reboot, so their first bytes show whether they were mounted: by a hash
- * after a deactivation, and by their checksums after a crash. Under LUKS or LVM, or in partitions,
- * they show nothing, so only a stamp keeps the list.
+ * Disks have no stamp that outlasts a reboot, so the heads of their file systems show whether they were mounted:
+ * by a hash after a deactivation, and by their checksums after a crash. If some heads are hidden, as under LUKS,
+ * only a stamp keeps the list.
  */
 
 import { createHash } from 'node:crypto';
@@ -11,12 +11,15 @@ import { tryOrNull } from '../../core/errors.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import type { ResumedSums } from '../../engine/checksums/resume-sums.ts';
 import { compareStamps, type FoundLeg } from '../../engine/identity/judge-leg.ts';
-import { withReadOnly } from '../../io/open/read-only-file.ts';
-import { findFailingHead, headShowsMounts } from '../../legs/sum-copies/failing-head.ts';
+import { readVolume } from '../../legs/sources/volumes.ts';
+import {
+  findFailingHeads,
+  findHeads,
+  headsShowMounts,
+} from '../../legs/sum-copies/failing-head.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { LegRecord, StateFile } from '../../schema/recorded-state.ts';
-import { HEAD_PIECE_BYTES, HEAD_PIECES } from '../../schema/stamp-notes.ts';
 import { isLogRestored } from './restored-log.ts';
 
 /** For a deactivation. `online`: the legs that respond. */
@@ -35,7 +38,7 @@ export function withoutOutdatedList(
   const { foreign, legs, sizeBytes } = stateFile;
   if (foreign === undefined) return stateFile;
   const local = legs.find((record, leg) => found[leg] && isCompleteHere(record));
-  const isBlind = local !== undefined && !headShowsMounts(local);
+  const isBlind = local !== undefined && !headsShowMounts({ ...local, lengthBytes: sizeBytes });
   const isWritten = (record: LegRecord, leg: number): boolean => {
     const stamps = compareStamps(record.stamp, found[leg]?.stamp ?? null);
     if (stamps !== 'unknown') return stamps === 'other';
@@ -57,15 +60,20 @@ export function withoutListIfMounted(
   const present =
     plan.stateFile?.legs.filter((one, leg) => found[leg] && isCompleteHere(one)) ?? [];
   const isUnchanged = (leg: LegRecord): boolean =>
-    tryOrNull(() => findFailingHead(leg, sums.table))?.length === 0;
+    tryOrNull(() => findFailingHeads(leg, sums.table))?.length === 0;
   return present.every(isUnchanged) ? plan : { ...plan, foreign: undefined };
 }
 
 const isCompleteHere = ({ path, missesSince }: LegRecord): boolean =>
   missesSince === null && !isNbdUri(path);
 
-function hashHead({ path, offsetBytes }: LegRecord, sizeBytes: number): string | undefined {
-  const length = Math.min(sizeBytes, HEAD_PIECES * HEAD_PIECE_BYTES);
-  const head = tryOrNull(() => withReadOnly(path, (file) => file.read(offsetBytes, length)));
-  return head === null ? undefined : createHash('sha256').update(head).digest('hex');
+function hashHead(record: LegRecord, sizeBytes: number): string | undefined {
+  const [leg, hash] = [{ ...record, lengthBytes: sizeBytes }, createHash('sha256')];
+  const digest = tryOrNull(() =>
+    readVolume(leg, ({ read }) => {
+      for (const { offset, length } of findHeads(leg).ranges) hash.update(read(offset, length));
+      return hash.digest('hex');
+    }),
+  );
+  return digest ?? undefined;
 }

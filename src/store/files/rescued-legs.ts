@@ -3,7 +3,7 @@
  * things still do:
  *
  * - An image file was modified long after the last write to the checksums, the state file and the log.
- * - The first megabyte, where most file systems note that they were mounted, fails its checksums although
+ * - The head of a file system, where most of them note that they were mounted, fails its checksums although
  *   no write was under way there. Checksums that may be old show that only if another leg matches them.
  *
  * Healing would undo that work, so it stops until the owner decides, or a check finds nothing wrong.
@@ -22,10 +22,11 @@ import {
   findIntactLegs,
   type PlanInput,
 } from '../../engine/activation/activation-plan.ts';
+import { wholeOf } from '../../engine/changes/last-copy.ts';
 import type { ResumedSums } from '../../engine/checksums/resume-sums.ts';
 import { isMissing } from '../../engine/identity/recognize-legs.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
-import { findFailingHead, HEAD_BYTES } from '../../legs/sum-copies/failing-head.ts';
+import { findFailingHeads } from '../../legs/sum-copies/failing-head.ts';
 import { doubtedBytes, NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { LegPlace } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
@@ -53,12 +54,12 @@ export function withRescuedLegs(
   const failing = input.definition.legs.map((place, leg) => {
     if (isNbdUri(place.path) || isMissing(input.found[leg]) || !intact.includes(legIndex(leg)))
       return null;
-    const blocks = attempt(() => findFailingHead(place, sums.table));
+    const blocks = attempt(() => findFailingHeads(place, sums.table));
     return joinRanges(blocks.ok ? blocks.value : []);
   });
   const onAllLegs = failing.reduce<ByteRanges>(
     (common, own) => commonBytes(common, own ?? common),
-    [{ offset: 0, length: HEAD_BYTES }],
+    wholeOf(input.definition),
   );
   const explained = isAdopted ? [...onAllLegs, ...sums.table.openRanges] : sums.doubt.undecided;
   const damage = input.definition.legs.map((place, leg) => {
