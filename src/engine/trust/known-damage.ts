@@ -19,6 +19,7 @@ import {
   withoutDamage,
   withoutNote,
   withoutUnreadable,
+  withSuspect,
   withUnreadable,
   withWrong,
 } from '../../schema/damage-record.ts';
@@ -184,6 +185,11 @@ export class KnownDamage {
 
   addWrong(ranges: ByteRanges, legs: LegMask): void {
     this.change(legs, (damage) => withWrong(damage, ranges));
+  }
+
+  /** These bytes were wrong, but may have been rewritten. */
+  onlySuspect(ranges: ByteRanges, legs: LegMask): void {
+    this.change(legs, (damage) => withSuspect(ranges.reduce(withoutDamage, damage), ranges));
   }
 
   addUnreadable({ offset, length }: ByteRange, legs: LegMask): void {

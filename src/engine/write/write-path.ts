@@ -22,7 +22,7 @@
  * that they change only by a failure, because no region with a write in flight is copied.
  */
 
-import { commonBytes, overlaps } from '../../core/byte-ranges.ts';
+import { commonBytes, overlaps, wholeUnits } from '../../core/byte-ranges.ts';
 import type { ByteCount, ByteOffset, LegIndex, RegionIndex } from '../../core/units.ts';
 import { BLOCK_BYTES_MAX, byteCount, byteOffset } from '../../core/units.ts';
 import { GRADES } from '../../schema/damage-record.ts';
@@ -112,12 +112,40 @@ export class WritePath {
     request.ended = ended;
     this.#state.requestsInFlight += 1;
     this.#state.writesInFlight += 1;
-    if (sums === null || trust.unsettled.isEmpty) this.#beginRequest(request);
+    if (sums === null && !trust.damage.isEmpty) this.#beginOverDamage(request);
+    else if (sums === null || trust.unsettled.isEmpty) this.#beginRequest(request);
     // Only the decision on a block shows which leg has the rest of it right.
     else
       this.#repair.whenDecided(partialBlocks(sums.layout, input), () =>
         this.#beginRequest(request),
       );
+  }
+
+  /**
+   * In a cluster, only the servers have checksums. After a crash during this write, the record would overrule
+   * them, and call the new data corrupt. Where that leaves no leg to read, it first changes to a suspicion.
+   */
+  #beginOverDamage(request: WriteRequest): void {
+    const state = this.#state;
+    const { damage, syncMap, log } = state;
+    const { offset, length } = request.input;
+    const written = { offset, length };
+    const isAffected = log.traits.knowsMissedWrites && damage.wrongIn(written) !== NO_LEGS;
+    const parts = (isAffected ? state.regionsOf(written) : []).map((region) => {
+      const legs = syncMap.currentLegs(region);
+      const whole = wholeUnits(written, state.sectorBytes, state.geometry.sizeBytes);
+      const ranges = legsOf(legs).reduce(
+        (common, leg) => commonBytes(common, damage.of(leg).wrong),
+        commonBytes([whole], [state.rangeOf(region)]),
+      );
+      return { legs, ranges };
+    });
+    if (parts.every(({ ranges }) => ranges.length === 0)) {
+      this.#beginRequest(request);
+      return;
+    }
+    for (const { legs, ranges } of parts) damage.onlySuspect(ranges, legs);
+    this.#stateWriter.whenDamageWritten(() => this.#beginRequest(request));
   }
 
   #beginRequest(request: WriteRequest): void {

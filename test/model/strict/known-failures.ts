@@ -11,13 +11,6 @@ interface KnownFailure {
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
-    kind: 'status: needless grade (named leg, remote)',
-    fault:
-      'After a crash during the resync from a named source, the blocks that were changed on it are called unverified.',
-    history:
-      'remote; kill-daemon; write-directly a 8k+4k; name a source; kill-daemon; boot; backup',
-  },
-  {
     kind: 'status: safe with corruption (partial write and missing leg, etcd)',
     fault: 'The advice keeps a corrupt block, although a half-filled new leg has the good one.',
     seed: 4684,
@@ -29,13 +22,5 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     seed: 4055,
     history:
       'local; write 30208+512 | 3; unplug a; commit 6k+512; mend; trim 28k+4k | 1; unplug a; mend; unplug b; commit 0+512',
-  },
-  {
-    kind: 'status: safe with stale data (crash and missing leg, etcd)',
-    fault:
-      'A write that a crash has left unanswered replaces a corrupt block, but not its record. The advice then takes a stale version.',
-    seed: 7004,
-    history:
-      'etcd; corrupt b 24k+512; unplug a; commit 25k+512; read 0+48k; commit 28k+512; commit 24k+12k | 5; kill-daemon; advice',
   },
 ];
