@@ -15,7 +15,7 @@ import { commitRecord, readRecord } from './record-file.ts';
 
 /**
  * The state with the legs of `definition`, whose disks may have other names than the stored ones. Null if
- * the mirror has none. Returns an error instead of throwing it, because callers can go on without the state.
+ * the mirror has none. Returns an error instead of throwing it, because callers can continue without the state.
  */
 export function readStateFile(
   paths: StatePaths,
@@ -38,7 +38,7 @@ export function readStateFile(
   return read.ok ? read : reject(read.error as FileError);
 }
 
-/** For a caller that goes on alike if the state is missing or cannot be read. */
+/** For a caller that does the same whether the state is missing or cannot be read. */
 export function findStateFile(paths: StatePaths, definition: MirrorDefinition): StateFile | null {
   const read = readStateFile(paths, definition);
   return read.ok ? read.value : null;

@@ -17,7 +17,6 @@ export const EXCUSES = {
     'lost in doubt': 'data is called lost, but an unverified leg has it',
     'lost although rewritten': 'data is called lost, but an unanswered write has replaced it',
     'leg held': 'a working leg is held in a history in which the legs may differ',
-    'state disk full': 'a request or a command fails while the state file has no room',
     'damage forgotten': 'the daemon ends while it cannot record the damage that it has found',
     'leg touched': 'the activation is refused after another program has touched a leg',
     'old state trusted': 'no label contradicts a restored state, so reads and backups go unchecked',

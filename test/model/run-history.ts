@@ -10,21 +10,14 @@ import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { findWays, refuseNeedlessRemoval, type Way } from './advice.ts';
 import { BackupChecker } from './backups.ts';
 import { findDiffering } from './differences.ts';
-import {
-  copyLeg,
-  fillState,
-  freePagesOfState,
-  freeState,
-  labelOf,
-  readRecord,
-} from './disasters.ts';
+import { copyLeg, fillState, freeState, labelOf, readRecord } from './disasters.ts';
 import { type Dialogue, examineOffer, pathsOf } from './evidence.ts';
 import { excuse } from './excuses.ts';
 import type { File } from './machine/files.ts';
 import { PAGE, SECTOR } from './machine/files.ts';
 import type { Image } from './machine/kernel.ts';
 import { HOME } from './machine/kernel.ts';
-import { type Command, type Machine, STATE_DIRECTORY } from './machine/machine.ts';
+import type { Command, Machine } from './machine/machine.ts';
 import { fillSector, type Oracle } from './oracle.ts';
 import { findAdvisedWait, findCommands, isRefused, type Refusal, refusalOf } from './printed.ts';
 import { Interrupted, Session } from './session.ts';
@@ -39,8 +32,6 @@ const WAIT_SECONDS = [0, 1, 1, 5, 5, 35];
 /** In this time, recovery copies the whole mirror. */
 const SETTLE_MS = 20;
 const STORE_MS = 2;
-/** A command may replace so many small files of the state directory at once. */
-const STATE_PAGES = 4;
 const ADVISED_WAIT_SECONDS = 60;
 
 /** Of a command. */
@@ -321,17 +312,9 @@ export class Run {
     const leg = this.#oracle.findServingLeg();
     const { mustServe } = this.#succession.differences;
     if (this.status.active || !this.exists || (leg === null && !mustServe)) return;
-    if (this.#isOutOfSpace()) return;
     if (mustServe) throw new Violation('no service', line);
     if (excuse('leg touched', this.#touched.length > 0)) return;
     throw new Violation('no service', `${leg} is complete and right, but: ${line}`);
-  }
-
-  /** The state file may have no room, and no checksums are left that could make some. */
-  #isOutOfSpace(): boolean {
-    const { kernel } = this.#machine;
-    const sumsPages = kernel.files.get(`${STATE_DIRECTORY}/m.sums`)?.allocated.size ?? 0;
-    return excuse('state disk full', sumsPages === 0 && freePagesOfState(kernel) < STATE_PAGES);
   }
 
   #checkFailedBackup({ line }: Refusal): void {
@@ -341,7 +324,7 @@ export class Run {
     );
     const isPossible =
       settings?.values.backups === 'on' && this.status.active && this.#oracle.servesMostBlocks();
-    if (isPossible && !this.#isOutOfSpace()) throw new Violation('backup', line);
+    if (isPossible) throw new Violation('backup', line);
   }
 
   async #type({ words, isConfirmed }: Step): Promise<Ending> {
@@ -464,7 +447,7 @@ export class Run {
     // A replacement may have ended since the last step. Otherwise the old leg would have answered.
     const { legs } = await this.#session.status();
     this.#oracle.detachedFirst(legs);
-    if (legs.some(({ path }) => path === leg) && !this.#isOutOfSpace())
+    if (legs.some(({ path }) => path === leg))
       throw new Violation('no service', `${leg} is complete and right, but a ${name} fails`);
   }
 

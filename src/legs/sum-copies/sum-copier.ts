@@ -24,7 +24,7 @@ const UPDATE_EVERY_MS = 300_000;
 const REST_FACTOR = 100;
 /** A longer pause of the writes ends the rest, well before a disk would spin down. */
 const LONG_PAUSE_MS = 15_000;
-/** Legs take turns, so that a power cut tears only one copy. A leg that takes longer goes on beside the next. */
+/** Legs take turns, so that a power cut tears only one copy. A leg that takes longer continues beside the next. */
 const TURN_MS = 10_000;
 /** A stop waits so long. A copy that is not finished by then stays without a seal. */
 const LAST_UPDATE_MS = 5_000;

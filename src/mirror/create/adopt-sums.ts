@@ -53,7 +53,7 @@ export function adoptSums(
     const found = isNbdUri(leg.path) ? await fetchSums(leg.path, file) : takeSums(paths, leg, file);
     if (found === null) return false;
     const doubt = { undecided: found.undecided, isIncomplete: true };
-    // The server of a remote leg goes on rejecting its corrupt blocks, which the peers may have right.
+    // The server of a remote leg keeps rejecting its corrupt blocks, which the peers may have right.
     const table = hasPeers && isNbdUri(leg.path) ? found.table.withoutMarks() : found.table;
     storeAdopted(paths, definition, stateFile, table, doubt);
     return true;

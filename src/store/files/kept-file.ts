@@ -26,7 +26,7 @@ export interface FileKind<Start, Content = FileContent<Start>> {
   readonly noun: string;
   pathOf(paths: StatePaths, name: string): string;
   remove(paths: StatePaths, name: string): void;
-  /** The activation goes on without the file, which must not pass for current. Absent: it is removed. */
+  /** The activation continues without the file, which must not pass for current. Absent: it is removed. */
   leave?(paths: StatePaths, name: string, activation: string): void;
   /** Throws for a file of a later version. */
   read(paths: StatePaths, name: string): unknown;

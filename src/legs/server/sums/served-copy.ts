@@ -5,7 +5,7 @@
  * Its label may tell of that too late. So a write to the room waits until the copy is given up, and the server
  * begins a copy only after a mirror has told it its present size.
  *
- * The copy is never sealed: a mirror may go on writing under the same label when the next server has started.
+ * The copy is never sealed: a mirror may keep writing under the same label when the next server has started.
  */
 import { between } from '../../../core/byte-ranges.ts';
 import type { Backend, Done, Operation } from '../../../io/backend.ts';
