@@ -30,7 +30,9 @@ export interface Owner extends Use {
   /** As Linux numbers it; null: the bytes are in no partition. */
   readonly partition: number | null;
   readonly partitionName: string | null;
-  /** What the partition or the whole mirror holds, as blkid names it. */
+  /** `VG/LV`; absent unless the bytes are in a logical volume. */
+  readonly volume?: string;
+  /** What the volume, the partition or the whole mirror holds, as blkid names it. */
   readonly content: string | null;
 }
 
@@ -42,10 +44,31 @@ const PATHS_MAX = 3;
 
 /** Empty if nothing is known. */
 export function formatOwner(owner: Owner): string {
-  const { partition, partitionName } = owner;
+  const { partition, partitionName, volume } = owner;
   const name = partitionName === null ? '' : ` '${partitionName}'`;
-  const parts = [partition === null ? null : `partition ${partition}${name}`, formatUse(owner)];
+  const parts = [
+    partition === null ? null : `partition ${partition}${name}`,
+    volume === undefined ? null : `volume ${volume}`,
+    formatUse(owner),
+  ];
   return parts.filter((part) => part !== null).join(', ');
+}
+
+const DIRECTORIES_MAX = 3;
+
+/** Each owner once: the files, then the directories, which are only counted if there are many, then the rest. */
+export function listOwners(owners: readonly Owner[], format = formatOwner): string[] {
+  const namesOf = (isWanted: (kind: OwnerKind) => boolean): string[] => {
+    const names = owners.filter(({ kind }) => isWanted(kind)).map((owner) => format(owner));
+    return [...new Set(names)].filter((name) => name !== '');
+  };
+  const directories = namesOf((kind) => kind === 'directory');
+  const count = `${formatCount(directories.length)} directories`;
+  return [
+    ...namesOf((kind) => kind === 'file'),
+    ...(directories.length > DIRECTORIES_MAX ? [count] : directories),
+    ...namesOf((kind) => kind !== 'file' && kind !== 'directory'),
+  ];
 }
 
 function formatUse(owner: Owner): string | null {

@@ -85,7 +85,10 @@ async function printAccounts(
   const [{ name }, legs] = [mirror, legsOf(mirror)];
   const onProblem = (problem: string) => printNotes(environment, [problem]);
   const incidents = await readAccounts(mirror, { onProblem });
-  const lines = incidents.flatMap((one) => ['', ...formatAccount(one, { name, legs }, true)]);
+  const lines = incidents.flatMap((one) => [
+    '',
+    ...formatAccount(one, { name, legs }, true, environment.stdoutIsTerminal),
+  ]);
   const document = { schema: 'mirrorctl.incidents/1', name, incidents };
   const none = [`${name}: no crash, lost leg or damage is recorded`];
   printAnswer(environment, flags, document, lines.length > 0 ? lines.slice(1) : none);

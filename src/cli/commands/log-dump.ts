@@ -157,11 +157,11 @@ async function withFiles(
     throw usageError(message, 'leave out --files and --image');
   }
   const { findDirtyOwners, formatDirtyOwners } = await import('../log/dirty-files.ts');
-  const dump = scanLog(log.excerpt, log.facts);
-  const report = await findDirtyOwners(environment, flags, log, dump);
+  const { dump, report } = await findDirtyOwners(environment, flags, log);
+  const isTerminal = environment.stdoutIsTerminal && !flags.has('output');
   return format === 'json'
     ? jsonText({ ...dump, owners: report.ranges, ownerNotes: report.notes })
-    : linesText([...describeDump(dump, RUNS_SHOWN_MAX), ...formatDirtyOwners(report)]);
+    : linesText([...describeDump(dump, RUNS_SHOWN_MAX), ...formatDirtyOwners(report, isTerminal)]);
 }
 
 function inFormat(log: LogInput, format: string, columns: number): Output {

@@ -3,26 +3,27 @@
  * happens next. The answer comes from the daemon, or from the files of an inactive mirror.
  */
 
-import { EXIT, MirrorError } from '../../core/errors.ts';
+import { EXIT } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
-import { formatBytes, parseSize } from '../../core/sizes.ts';
-import { byteOffset } from '../../core/units.ts';
+import { formatBytes } from '../../core/sizes.ts';
 import { cleanBitPosition } from '../../engine/log/disk-format.ts';
 import type { RegionAnswer } from '../../mirror/regions/explain-region.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { formatConnection } from '../../status/format-peers.ts';
 import type { ExplainedRow } from '../../tui/state-directory.ts';
-import { MIRROR } from '../args/common-arguments.ts';
+import { fileFlag, MIRROR } from '../args/common-arguments.ts';
 import { mirrorFor } from '../args/find-mirror.ts';
 import { usageError } from '../args/parse-arguments.ts';
 import type { Command } from '../command.ts';
+import { MIRROR_FACT_FLAGS, namesLogFile } from '../log/log-input.ts';
+import { parseRegion } from '../log/region-word.ts';
 import { explainedBytes, printWithOwners } from '../output/print-owners.ts';
 import { twoColumns } from '../output/text-layout.ts';
 
 export const command: Command = {
   args: [
-    MIRROR,
+    { ...MIRROR, help: 'name of the mirror, or a log as PATH or PATH@OFFSET' },
     {
       name: 'REGION',
       help: 'number of the region, or @OFFSET of a byte in it, such as @1G or @2048s',
@@ -31,8 +32,11 @@ export const command: Command = {
       completes: 'nothing',
     },
   ],
-  usage: 'NAME REGION|@OFFSET',
-  flags: {},
+  usage: 'NAME|LOG REGION|@OFFSET',
+  flags: {
+    ...MIRROR_FACT_FLAGS,
+    image: fileFlag('with a log: name the files in a leg or a copy of it, FILE or FILE@OFFSET'),
+  },
   changes: false,
   dashboard: {
     offers: (_, region) => [
@@ -49,15 +53,25 @@ export const command: Command = {
       words: 'mirrorctl why m0 @1.5G',
       does: 'explain the region that contains the offset 1.5 GiB',
     },
+    { words: 'mirrorctl why m0.log 17 --image a.img', does: 'explain it from a log and a leg' },
   ],
   notes: [
     'Shows which legs are in sync, the write or error that caused the state, the position of the region in the log, the result of the last check, and what happens next. Some facts are available only while the mirror is active; with --json they are null otherwise.',
-    'Also names the partitions, and the files of ext2, ext3 and ext4 if debugfs is installed: those of @OFFSET, of a mismatch, and of unreadable or lost bytes, or else all of the region.',
-    'Intact files between two differing sectors of a region are named, too. Files are not named inside LVM, LUKS or md, nor for damage in their inodes. The search ends after 20 seconds, 1,024 ranges, or about 2,000 files. Without a local leg in sync, the mirror must be active here, and nbdfuse installed.',
+    'Also names the partitions, logical volumes and files: those of @OFFSET, of a mismatch, and of unreadable or lost bytes, or else all of the region. It reads ext2 to ext4, XFS and btrfs with their own tools, and says why if it cannot name the files.',
+    'Intact files between two differing sectors of a region are named, too. Files are not named for damage in their inodes. The search ends after 20 seconds. Without a local leg in sync, the mirror must be active here, and nbdfuse installed.',
   ],
 
   async run(environment, input, flags) {
-    const mirror = mirrorFor(environment, flags, input.one('NAME'));
+    const word = input.one('NAME');
+    if (namesLogFile(environment, word, flags)) {
+      const { printWhyInLog } = await import('../log/why-in-log.ts');
+      await printWhyInLog(environment, flags, word, input.one('REGION'));
+      return EXIT.ok;
+    }
+    const ofLog = ['image', ...Object.keys(MIRROR_FACT_FLAGS)].find((flag) => flags.has(flag));
+    if (ofLog !== undefined)
+      throw usageError(`--${ofLog} needs a log instead of a mirror`, 'leave it out');
+    const mirror = mirrorFor(environment, flags, word);
     const definition = await mirror.definition();
     const geometry = RegionGeometry.of(definition.sizeBytes, definition.regionSizeBytes);
     const { region, offset } = parseRegion(input.one('REGION'), geometry);
@@ -137,27 +151,4 @@ function logBitOf(
   return from === 'log' && state !== 'clean'
     ? `${place}: dirty, or the log is not used`
     : `${place}: ${bit}`;
-}
-
-/** Throws USAGE, SIZE_MALFORMED or REGION_UNKNOWN. */
-function parseRegion(
-  word: string,
-  geometry: RegionGeometry,
-): { readonly region: number; readonly offset: number | null } {
-  if (word.startsWith('@')) {
-    const offset = parseSize(word.slice(1), 'the offset');
-    if (offset < geometry.sizeBytes)
-      return { region: geometry.regionOf(byteOffset(offset)), offset };
-    const hint = `the mirror has ${geometry.sizeBytes} bytes`;
-    throw new MirrorError(
-      'REGION_UNKNOWN',
-      `offset ${offset} is beyond the end of the mirror`,
-      { offset },
-      hint,
-    );
-  }
-  if (!/^\d{1,15}$/.test(word)) {
-    throw usageError(`invalid region: ${word}`, 'use its number, or @OFFSET');
-  }
-  return { region: Number(word), offset: null };
 }

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import { fstatSync, statSync } from 'node:fs';
-import { type ByteRange, between } from '../../core/byte-ranges.ts';
+import { type ByteRange, type ByteRanges, between, joinRanges } from '../../core/byte-ranges.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { HINT_UPGRADE, LaterVersion } from '../../core/format-versions.ts';
 import { describeFault, JsonFault, readEditedJson } from '../../core/json-reader.ts';
@@ -13,6 +13,7 @@ import type { RegionGeometry } from '../../core/region-geometry.ts';
 import { byteCount, LEG_COUNT_MAX } from '../../core/units.ts';
 import {
   type AgreementRun,
+  differingBlocks,
   inferGeometry,
   LegComparison,
   type ReceiptSubject,
@@ -45,10 +46,14 @@ interface ComparisonOptions {
   readonly sampleShare: number | null;
   /** File for the receipt; an existing receipt is resumed. */
   readonly receiptPath: string | null;
+  /** Compares only these whole regions, and lists the blocks that differ. */
+  readonly only?: ByteRanges;
 }
 
 export interface ComparedLegs {
   readonly comparison: LegComparison;
+  /** Empty without the option `only`. */
+  readonly differing: ByteRanges;
   /** Modification time of each leg; null for block devices. */
   readonly modifiedAtMs: readonly (number | null)[];
 }
@@ -171,9 +176,10 @@ async function compareLegs(
   log: ExaminedLog,
   facts: MirrorFacts,
   legs: readonly LegPlace[],
-  { sampleShare, receiptPath }: ComparisonOptions,
+  options: ComparisonOptions,
   progress: Progress,
 ): Promise<ComparedLegs> {
+  const { receiptPath, only } = options;
   const { places, devices } = await lockForReading(legs, facts.sizeBytes);
   const inactive = openInactiveLegs(places);
   try {
@@ -184,12 +190,14 @@ async function compareLegs(
     const cleanBits = log.state === 'foreign' ? null : log.cleanBits;
     const comparison = new LegComparison(geometry, cleanBits, before?.runs);
     const start = before?.comparedBytes ?? 0;
-    const ranges = [...rangesOf(geometry, sampleShare, start)];
+    const ranges = [...rangesOf(geometry, options, start)];
+    const differing: ByteRange[] = [];
     const bytesToCompare = ranges.reduce((sum, range) => sum + range.length, start);
     let writtenAtMs = environment.now().getTime();
     const rate = new ByteRate(bytesToCompare, start, writtenAtMs);
     for await (const stretch of scanLegs(inactive.access, legs.length, ranges)) {
       comparison.note(stretch);
+      if (only !== undefined) differing.push(...differingBlocks(stretch));
       const now = environment.now().getTime();
       progress.show(rate.advance(stretch.length, now));
       const interruption = environment.interruption();
@@ -200,7 +208,7 @@ async function compareLegs(
       interruption.throwIfAborted();
     }
     if (receiptPath !== null) writeReceipt(receiptPath, subject, comparison, geometry.sizeBytes);
-    return { comparison, modifiedAtMs: devices.map(lastChange) };
+    return { comparison, differing: joinRanges(differing), modifiedAtMs: devices.map(lastChange) };
   } finally {
     progress.end();
     inactive.close();
@@ -231,9 +239,10 @@ function lastChange({ kind, fd }: OpenDevice): number | null {
 
 function* rangesOf(
   geometry: RegionGeometry,
-  share: number | null,
+  { sampleShare: share, only }: ComparisonOptions,
   start: number,
 ): Generator<ByteRange> {
+  if (only !== undefined) return yield* only;
   if (share === null) {
     if (start < geometry.sizeBytes) yield between(start, geometry.sizeBytes);
     return;

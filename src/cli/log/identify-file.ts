@@ -7,6 +7,7 @@ import { describeContent, readContent } from '../../io/identity/device-content.t
 import { peekDevice } from '../../io/open/probe-device.ts';
 import { overlaps, rangesInUse } from '../../legs/identity/legs-in-use.ts';
 import { recognizeDevice } from '../../legs/local-leg.ts';
+import type { LegLabel } from '../../schema/leg-label.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 
 export interface IdentifiedFile {
@@ -28,17 +29,26 @@ export function identifyFile(
   if (used?.role === 'leg') {
     return { what: `a leg of the mirror ${used.mirror.name}`, legOf: used.mirror.name };
   }
-  const label = peekDevice(
-    path,
-    'r',
-    (device) => recognizeDevice({ ...device, offsetBytes, lengthBytes: 0 }).label,
-  );
+  const label = labelAt({ path, offsetBytes });
   if (label) return { what: `a leg of the mirror ${label.name}` };
   if (!isUnwritten(excerpt) && foreignContent(excerpt.bytes) !== null) return null;
   // blkid also knows the formats whose signature is at the end, as md's metadata 1.0.
   const content = readContent(path, range);
   return content.kind === 'known' ? { what: describeContent(content) } : null;
 }
+
+export const labelAt = ({
+  path,
+  offsetBytes,
+}: {
+  readonly path: string;
+  readonly offsetBytes: number;
+}): LegLabel | null =>
+  peekDevice(
+    path,
+    'r',
+    (device) => recognizeDevice({ ...device, offsetBytes, lengthBytes: 0 }).label,
+  );
 
 /** The mirror of the state directory whose log is at this place. */
 export function findMirrorOfLog(

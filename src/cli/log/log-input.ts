@@ -18,7 +18,7 @@
 
 import { existsSync } from 'node:fs';
 import path from 'node:path';
-import { MirrorError } from '../../core/errors.ts';
+import { MirrorError, tryOrNull } from '../../core/errors.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { parseOffset, parseSize } from '../../core/sizes.ts';
 import { type ByteCount, byteCount, SECTOR_BYTES } from '../../core/units.ts';
@@ -53,7 +53,7 @@ import { readActiveOutlook, readInactive } from '../../mirror/status/read-outloo
 import { MIRROR_NAME_PATTERN, type MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri, type NbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
 import { findDefinition, readDefinition } from '../../state-dir/definition-file.ts';
-import type { StatePaths } from '../../state-dir/paths.ts';
+import { isMirrorName, type StatePaths } from '../../state-dir/paths.ts';
 import { mirrorFor, statePathsFor } from '../args/find-mirror.ts';
 import { type Flags, usageError } from '../args/parse-arguments.ts';
 import type { Argument, Flag } from '../command.ts';
@@ -91,7 +91,36 @@ export async function readLogInput(
   word: string,
   flags: Flags,
 ): Promise<LogInput> {
-  const place = findLog(environment, word, flags);
+  return await readLogPlace(environment, findLog(environment, word, flags), flags);
+}
+
+/** Wherever it is: in the daemon, in etcd or in a file. Throws like `readLogInput`. */
+export async function readLogOfMirror(
+  environment: Environment,
+  flags: Flags,
+  definition: MirrorDefinition,
+): Promise<LogInput> {
+  const { name, log } = definition;
+  if (log.type !== 'disk') {
+    const stored = await readStoredLog(environment, name, flags);
+    return stored ?? (await readLiveLog(environment, name, flags));
+  }
+  const place = { kind: 'file', offsetBytes: byteCount(0), definition } as const;
+  return await readLogPlace(environment, { ...place, ...logOf(definition) }, flags);
+}
+
+/** For commands that take a mirror, and also a log. A mirror takes precedence over a file of its name. */
+export function namesLogFile(environment: Environment, word: string, flags: Flags): boolean {
+  if (!isMirrorName(word)) return true;
+  if (!existsSync(path.resolve(environment.cwd, word))) return false;
+  return tryOrNull(() => findDefinition(statePathsFor(environment, flags, word), word)) === null;
+}
+
+async function readLogPlace(
+  environment: Environment,
+  place: LogPlace,
+  flags: Flags,
+): Promise<LogInput> {
   const { definition } = place;
   const facts =
     definition === null
@@ -373,7 +402,16 @@ export async function readLogOfStore(
 ): Promise<LogInput | null> {
   const named = word === null || flags.has('live') ? null : mirrorNamed(environment, word, flags);
   if (named === null || named.log.type === 'disk') return null;
-  const mirror = mirrorFor(environment, flags, named.name);
+  return await readStoredLog(environment, named.name, flags);
+}
+
+/** Null if the mirror is active. */
+async function readStoredLog(
+  environment: Environment,
+  name: string,
+  flags: Flags,
+): Promise<LogInput | null> {
+  const mirror = mirrorFor(environment, flags, name);
   const inactive = await readInactive(mirror);
   if (inactive === null) return null;
   const excerpt = encodeStoredLog(inactive);

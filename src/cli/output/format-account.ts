@@ -6,7 +6,7 @@ import type { Account, Cause, Difference, KeepReason } from '../../schema/accoun
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import { withShortNames } from '../../schema/leg-names.ts';
 import type { Owner } from '../../schema/owner.ts';
-import { formatOwner } from '../../schema/owner.ts';
+import { formatOwner, listOwners } from '../../schema/owner.ts';
 
 type Row = readonly [label: string, text: string];
 type Shorten = (text: string) => string;
@@ -14,7 +14,7 @@ type Shorten = (text: string) => string;
 const LABEL_COLUMNS = 'files now'.length;
 const FILES_MAX = 8;
 
-const REASONS: Readonly<Record<KeepReason, string>> = {
+export const REASONS: Readonly<Record<KeepReason, string>> = {
   checksum: 'it matches the stored checksum',
   record: 'the other was on record as damaged',
   majority: 'most legs had it',
@@ -22,7 +22,7 @@ const REASONS: Readonly<Record<KeepReason, string>> = {
   named: 'you have named it',
 };
 
-const OUTCOMES: Readonly<Record<Difference['outcome'], string>> = {
+export const OUTCOMES: Readonly<Record<Difference['outcome'], string>> = {
   replaced: 'overwritten',
   healed: 'repaired',
   open: 'not repaired',
@@ -37,20 +37,23 @@ export function formatAccount(
   account: Account,
   { name, legs }: Pick<MirrorDefinition, 'name' | 'legs'>,
   hasOwners: boolean,
+  isTerminal = true,
 ): string[] {
   const { causes, endedAt, differences, ownerNotes } = account;
   const shorten: Shorten = (text) => withShortNames(text, legs);
   // The differences tell of further damage.
   const firstDamage = causes.find(({ kind }) => kind === 'damage');
   const isShown = (one: Cause): boolean => one.kind !== 'damage' || one === firstDamage;
+  const hasSeveralPlaces = differences.flatMap(({ ranges }) => ranges).length > 1;
   const rows: Row[] = [
-    ...causes.filter(isShown).flatMap((cause) => causeRows(cause, shorten)),
+    ...causes.filter(isShown).flatMap((cause) => causeRows(cause, shorten, hasSeveralPlaces)),
     ['ended', endedAt === null ? 'not yet' : toTheSecond(endedAt)],
-    ...copyRows(account),
+    ['one copy', describeOneCopy(account)],
     ...comparisonRows(account, name),
+    ...totalRows(differences),
     ...differences.flatMap((one) => [
       ...differenceRows(one, shorten),
-      ...(hasOwners ? ownerRows(one) : []),
+      ...(hasOwners ? ownerRows(one, isTerminal) : []),
     ]),
     ...savedRows(differences),
     ...ownerNotes.map((note): Row => ['note', note]),
@@ -60,19 +63,24 @@ export function formatAccount(
   return rows.map(([label, text]) => `${label.padEnd(LABEL_COLUMNS)}  ${printable(text)}`);
 }
 
-function causeRows({ kind, at, foundAt, text }: Cause, shorten: Shorten): Row[] {
+function causeRows(
+  { kind, at, foundAt, text }: Cause,
+  shorten: Shorten,
+  hasSeveralPlaces: boolean,
+): Row[] {
   const found = foundAt === null ? 'not activated since' : `found ${toTheSecond(foundAt)}`;
   if (kind === 'crash' && at !== null) return [[kind, `last alive ${toTheSecond(at)}, ${found}`]];
   return [
     [kind === 'leg' ? 'leg lost' : kind, at === null ? found : toTheSecond(at)],
-    ['', shorten(text)],
+    ['', `${kind === 'damage' && hasSeveralPlaces ? 'at first: ' : ''}${shorten(text)}`],
   ];
 }
 
 const formatMs = (ms: number): string =>
   ms < 1000 ? 'less than a second' : formatPeriod(ms / 1000);
 
-function copyRows({ oneCopyMs, oneCopySince, uncountedMs, causes, endedAt }: Account): Row[] {
+export function describeOneCopy(account: Account): string {
+  const { oneCopyMs, oneCopySince, uncountedMs, causes, endedAt } = account;
   const beyond = endedAt === null ? '' : ', and still at its end';
   const parts = [
     ...(oneCopyMs ? [`for ${formatMs(oneCopyMs)}`] : []),
@@ -82,7 +90,9 @@ function copyRows({ oneCopyMs, oneCopySince, uncountedMs, causes, endedAt }: Acc
   const isNever = oneCopyMs === 0 && uncountedMs === 0 && !hasDamage;
   const known = parts.join(', and ') || (isNever ? 'at no time' : 'not known');
   const gap = uncountedMs ? `; the copies were not known for ${formatMs(uncountedMs)}` : '';
-  return [['one copy', parts.length === 0 ? known : known + gap]];
+  if (parts.length > 0) return known + gap;
+  const isBounded = causes.every(({ at }) => at !== null);
+  return uncountedMs && isBounded ? `not known; for up to ${formatMs(uncountedMs)}` : known;
 }
 
 function comparisonRows(account: Account, name: string): Row[] {
@@ -105,6 +115,11 @@ function comparisonRows(account: Account, name: string): Row[] {
   ];
 }
 
+function totalRows(differences: readonly Difference[]): Row[] {
+  const bytes = differences.reduce((sum, one) => sum + one.bytes, 0);
+  return differences.length > 1 ? [['in all', `${formatBytes(bytes)} differed`]] : [];
+}
+
 function differenceRows(difference: Difference, shorten: Shorten): Row[] {
   const { path, bytes, ranges, outcome, kept, why, unsavedBytes } = difference;
   const leg = path === null ? '' : ` on ${shorten(path)}`;
@@ -116,13 +131,12 @@ function differenceRows(difference: Difference, shorten: Shorten): Row[] {
   return rows;
 }
 
-function ownerRows({ owners, hasMore }: Difference): Row[] {
-  const isFile = ({ kind }: Owner): number => Number(kind === 'file');
-  const sorted = (owners ?? []).toSorted((one, other) => isFile(other) - isFile(one));
-  const names = sorted.length === 0 ? ['not known'] : sorted.map(describeOwner);
-  const surplus = names.length - FILES_MAX;
+function ownerRows({ owners, hasMore }: Difference, isTerminal: boolean): Row[] {
+  const all = owners?.length ? listOwners(owners, describeOwner) : ['not known'];
+  const names = isTerminal ? all.slice(0, FILES_MAX) : all;
+  const surplus = all.length - names.length;
   return [
-    ...names.slice(0, FILES_MAX),
+    ...names,
     ...(surplus > 0 ? [`and ${formatCount(surplus)} more; --json lists them`] : []),
     ...(hasMore ? ['and perhaps others: not all places are recorded'] : []),
   ].map((text, index) => [index === 0 ? 'files now' : '', text]);

@@ -44,7 +44,12 @@ export async function printWithOwners(
   options: OwnerOptions = {},
 ): Promise<void> {
   if (!flags.has('json')) printLines(environment, answer.lines);
-  const { keys, lines } = await describeOwners(mirror, groups, options);
+  const { keys, lines } = await describeOwners(
+    mirror,
+    groups,
+    options,
+    environment.stdoutIsTerminal,
+  );
   printLines(
     environment,
     flags.has('json') ? [JSON.stringify({ ...answer.document, ...keys })] : lines,
@@ -88,6 +93,7 @@ export async function describeOwners(
   mirror: Mirror,
   groups: readonly ByteGroup[],
   options: OwnerOptions = {},
+  isTerminal = true,
 ): Promise<{ readonly keys: object; readonly lines: readonly string[] }> {
   const wanted = groups.flatMap(({ ranges }) => ranges);
   const { ranges: found, notes, partitionOffsets } = await findOwners(mirror, wanted, options);
@@ -99,7 +105,7 @@ export async function describeOwners(
   const lines = groups.flatMap(({ title, ranges, isAnswer, versionsOn = [] }) => {
     end += ranges.length;
     const report = { ranges: owners.slice(end - ranges.length, end), notes: [], partitionOffsets };
-    const named = formatOwners(report);
+    const named = formatOwners(report, isTerminal);
     if (named.length === 0 && !isAnswer) return [];
     const versions =
       versionsOn.length === 0 ? [] : commandsForVersions(report, versionsOn, mirror.caller.env);

@@ -9,6 +9,7 @@ import {
   legVariablesOf,
 } from '../../cluster/setup/machine-files.ts';
 import { quoted } from '../../core/printable.ts';
+import { isExt } from '../../mirror/affected-files/ext-files.ts';
 import type { OwnerReport } from '../../mirror/affected-files/owner-report.ts';
 import { isNbdUri, parseNbdUri } from '../../schema/nbd-uri.ts';
 import type { Owner } from '../../schema/owner.ts';
@@ -37,7 +38,11 @@ export function commandsForVersions(
   env: Variables,
 ): FileVersions[] {
   const owners = ranges.flatMap((range) => range.owners);
-  const files = owners.filter(({ kind, paths }) => kind === 'file' && paths.length > 0);
+  // debugfs reads only ext2 to ext4, in one piece.
+  const files = owners.filter(
+    ({ kind, paths, content, volume }) =>
+      kind === 'file' && paths.length > 0 && isExt(content) && volume === undefined,
+  );
   const distinct = new Map(files.map((file) => [`${file.partition} ${file.inode}`, file]));
   return [...distinct.values()].slice(0, FILES_MAX).map((file) => {
     const startBytes = partitionOffsets?.get(file.partition) ?? 0;

@@ -13,7 +13,7 @@
  * Consecutive regions with the same result form one run.
  */
 
-import type { ByteRange } from '../../core/byte-ranges.ts';
+import { type ByteRange, type ByteRanges, joinRanges, unitsOf } from '../../core/byte-ranges.ts';
 import { MirrorError } from '../../core/errors.ts';
 import { FORMATS } from '../../core/format-versions.ts';
 import { invariant } from '../../core/invariant.ts';
@@ -206,6 +206,20 @@ export function differenceIn(
     if (sector !== null) found = joined(found, sector);
   }
   return found;
+}
+
+const BLOCK_BYTES = 4096;
+
+/** The blocks of 4 KiB in which the legs differ. */
+export function differingBlocks(stretch: ComparedStretch): ByteRanges {
+  const [first, ...others] = stretch.contents ?? [];
+  if (first === undefined) return [];
+  const differs = ({ offset, length }: ByteRange): boolean => {
+    const [start, end] = [offset - stretch.offset, offset - stretch.offset + length];
+    const own = first.subarray(start, end);
+    return others.some((other) => Buffer.compare(own, other.subarray(start, end)) !== 0);
+  };
+  return joinRanges([...unitsOf(stretch, BLOCK_BYTES)].filter(differs));
 }
 
 /** Combines the differences of two ranges in ascending order. */

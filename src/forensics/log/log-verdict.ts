@@ -1,6 +1,7 @@
 /** The last words of `log verify`: whether the log is sound, and what to do next. */
 
 import { type Advice, command, formatStep, type Step, step, type Word } from '../../core/advice.ts';
+import { formatRegions } from '../../core/sizes.ts';
 import type { FindingId } from './finding-table.ts';
 import type { Finding, LogVerification } from './log-verify.ts';
 
@@ -51,7 +52,21 @@ export function judgeLog(verification: LogVerification, subject: VerifiedSubject
   if (findings.some(({ id }) => id === 'LOG_EMPTY')) {
     return { sentence: 'There is no log here yet; an activation writes one', next: [] };
   }
+  const different = findings.filter(({ id }) => id === 'LOG_DIRTY_AND_DIFFERENT');
+  if (different.length > 0) return judgeDifference(different, subject);
   return judgeSoundLog(verification, subject);
+}
+
+/** The log is right about these regions, but the difference is what the reader looks for. */
+function judgeDifference(different: readonly Finding[], subject: VerifiedSubject): LogVerdict {
+  const { mirror, isSample, log, legs } = subject;
+  const count = different.reduce((sum, { regionCount }) => sum + regionCount, 0);
+  const where = `${formatRegions(count)}${isSample ? ' of the sample' : ''}`;
+  const report = command`mirrorctl report ${mirror === null ? log : mirror.name} ${legs}`;
+  return {
+    sentence: `The legs differ in ${where}, which the log correctly records as dirty`,
+    next: [step('to see which files are affected: ', report)],
+  };
 }
 
 function judgeSoundLog(

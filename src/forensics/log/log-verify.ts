@@ -462,13 +462,14 @@ export function legAgeFindings(
 
 const WORST_FIRST: readonly Severity[] = ['critical', 'warning', 'info'];
 
-/** The most severe ones first. log-verdict.ts has the line that follows them. */
+/** The most severe ones first, and among equals those in which the legs differ. log-verdict.ts has the line that follows them. */
 export function describeFindings({
   findings,
   comparedRegions,
   regionCount,
 }: LogVerification): string[] {
-  const shown = withoutForecastForNoLog(findings);
+  const rank = ({ id }: Finding): number => Number(id !== 'LOG_DIRTY_AND_DIFFERENT');
+  const shown = withoutForecastForNoLog(findings).toSorted((one, other) => rank(one) - rank(other));
   const sorted = WORST_FIRST.flatMap((severity) =>
     shown.filter((finding) => finding.severity === severity),
   );

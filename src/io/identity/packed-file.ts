@@ -1,5 +1,5 @@
 /**
- * Recognizes compressed files and images of virtual machines. Their bytes are not those of the log
+ * Recognizes compressed files, evidence files and images of virtual machines. Their bytes are not those of the log
  * or disk in them, so commands that examine one name the program that unpacks it.
  */
 
@@ -21,6 +21,10 @@ const COMPRESSORS: readonly (readonly [program: string, signature: string])[] = 
   ['xz', '\xfd7zXZ'],
 ];
 
+/** Versions 1 and 2, as libewf documents them. */
+const EVIDENCE_FILES = ['EVF\t\r\n\xff\0', 'EVF2\r\n\x81\0'];
+const LOGICAL_EVIDENCE_FILES = ['LVF\t\r\n\xff\0', 'LEF2\r\n\x81\0'];
+
 /** Null if the file is not packed. `head`: its first bytes; `file` is null for standard input. */
 export function findPackedError(
   code: MirrorErrorCode,
@@ -33,6 +37,14 @@ export function findPackedError(
   if (program !== undefined) {
     const message = `${shown} is compressed with ${program}`;
     return new MirrorError(code, message, { path: shown }, [stepToUnpack(program, file)]);
+  }
+  if (EVIDENCE_FILES.some((signature) => text.startsWith(signature))) {
+    const message = `${shown} is an evidence file in the Expert Witness format (E01), not a raw image`;
+    return new MirrorError(code, message, { path: shown }, [stepToExpose(file)]);
+  }
+  if (LOGICAL_EVIDENCE_FILES.some((signature) => text.startsWith(signature))) {
+    const message = `${shown} is a logical evidence file (L01), which holds files and no disk`;
+    return new MirrorError(code, message, { path: shown }, 'give an image of the disk instead');
   }
   const type = containerTypeOf(head);
   if (type === null) return null;
@@ -54,6 +66,13 @@ function stepToUnpack(program: string, file: string | null): Step {
   if (file === null) return step('pipe it through: ', command`${program} -dc`);
   const unpack = `${program} -dc < ${quoted(file)} > ${quoted(unusedName(file))}`;
   return step(`unpack it, and give the result instead: ${unpack}`);
+}
+
+function stepToExpose(file: string | null): Step {
+  const directory = unusedName(file ?? 'evidence');
+  const sentence = `expose the disk with ewf-tools, and give ${quoted(`${directory}/ewf1`)} instead: `;
+  const mount = command`ewfmount ${file ?? command`FILE`} ${directory}`;
+  return step(sentence, command`mkdir ${directory}`, mount);
 }
 
 /** In the working directory, because evidence is often read-only. The advised programs overwrite a file. */

@@ -1,141 +1,179 @@
 /**
- * Finds what ext2, ext3 or ext4 uses bytes for, with the programs of e2fsprogs. They only read.
+ * Finds what ext2, ext3 or ext4 uses bytes for, with the programs of e2fsprogs. If its journal needs
+ * a replay, e2fsck does that on an overlay.
  *
  *   dumpe2fs           metadata and free space
  *   debugfs icheck     the inodes of some of the other blocks ◀─┐
  *   debugfs stat       all blocks of these inodes ──────────────┘ until no block is left
  *   debugfs ncheck     their paths
  *
- * icheck compares each block of each file with each block that it is asked for. So it gets few
- * blocks first, and none that are known to have no inode.
+ * icheck compares each block of each file with each block that it is asked for. That is the fastest
+ * way for a few blocks among small files, and the only one to a file that has lost its name. Otherwise
+ * all files are walked.
  */
 
-import { isUtf8 } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
+import { type ByteRanges, bytesIn, joinRanges, touchedUnits } from '../../core/byte-ranges.ts';
 import {
-  type ByteRange,
-  type ByteRanges,
-  bytesIn,
-  commonBytes,
-  joinRanges,
-  touchedUnits,
-  withoutBytes,
-} from '../../core/byte-ranges.ts';
-import type { Use } from '../../schema/owner.ts';
+  type ExtLayout,
+  type InodeFacts,
+  parseBlockOwners,
+  parseEntries,
+  parseExtents,
+  parseInode,
+  parseJournalState,
+  parseLayout,
+  parsePaths,
+} from './ext-output.ts';
+import { type FileTree, type FoundUses, walkFiles } from './found-uses.ts';
+import { openOverlay, type VolumeData, withData } from './fuse-file.ts';
 import { usedAs } from './owner-report.ts';
 import { LookupFailure, type Programs, runLookup } from './run-program.ts';
 
 /** debugfs cuts a command at 8,191 characters. */
 const NUMBERS_MAX = 512;
-/** The number of blocks that each round asks for. */
-const ROUNDS = [16, 128, NUMBERS_MAX, NUMBERS_MAX, NUMBERS_MAX, NUMBERS_MAX];
-
-export interface ExtUses {
-  /** They do not overlap. Bytes whose use was not found are missing. */
-  readonly extents: readonly Extent[];
-  readonly notes: readonly string[];
-  readonly mayBeDamaged: boolean;
-}
+/** A walk spends as much time on a file as icheck on so many blocks. */
+const BLOCKS_PER_FILE = 500;
+/** The programs of a walk take as long to start as it spends on so many files. */
+const WALK_START_FILES = 10_000;
 
 /** `content`: as blkid names it. */
 export const isExt = (content: string | null): boolean => /^ext[234](dev)?$/.test(content ?? '');
 
-/** The file system begins at `startBytes` of `fd`; `wanted` counts from there. */
+/** Throws `LookupFailure`. */
 export async function findExtUses(
   programs: Programs,
-  fd: number,
-  startBytes: number,
-  wanted: ByteRanges,
-): Promise<ExtUses> {
-  const search = new ExtSearch(programs, fd, startBytes, wanted);
-  try {
-    await search.run();
-  } catch (error) {
-    if (!(error instanceof LookupFailure)) throw error;
-    search.notes.push(`not all files are named: ${error.message}`);
-  }
-  return { extents: search.extents(), notes: search.notes, mayBeDamaged: search.mayBeDamaged };
+  volume: VolumeData,
+  found: FoundUses,
+): Promise<void> {
+  const { fd, pieces, isLive } = volume;
+  const startBytes = pieces[0]?.offset ?? 0;
+  const header = await runLookup(programs, 'dumpe2fs', ['-h', deviceAt(startBytes)], { fd });
+  const journal = parseJournalState(header.text);
+  const search = (data: number, start: number, isSettled: boolean): Promise<void> =>
+    new ExtSearch(programs, data, start, found).run(isSettled);
+  const replay = async (overlay: number): Promise<void> => {
+    const words = ['-y', '-E', 'journal_only', '/dev/fd/3'];
+    const run = await runLookup(programs, 'e2fsck', words, { fd: overlay });
+    // From 4 on, errors are left.
+    if ((run.exitCode ?? 4) >= 4) throw new LookupFailure(`e2fsck failed: ${run.complaint}`);
+  };
+  const isClean = journal === 'clean';
+  // e2fsck would look for that device on this machine, and write to it.
+  const obstacle = journal === 'is-elsewhere' ? 'it is on another device' : null;
+  const replayed = isClean ? null : await found.openReplayed(programs, volume, obstacle, replay);
+  if (replayed !== null) return await withData(replayed, (data) => search(data, 0, !isLive));
+  // Without a journal, only the state of the mirror shows that the file system may be mounted.
+  const isSettled = isClean && (!isLive || /^Filesystem state: +clean/m.test(header.text));
+  if (pieces.length === 1) return await search(fd, startBytes, isSettled);
+  await withData(await openOverlay(programs, volume), (overlay) => search(overlay, 0, isSettled));
 }
 
+/** libext2fs takes all after the first ? as options, so the path of a leg cannot be used. */
+const deviceAt = (startBytes: number): string => `/dev/fd/3?offset=${startBytes}`;
+
 class ExtSearch {
-  readonly notes: string[] = [];
-  mayBeDamaged = false;
   readonly #programs: Programs;
   readonly #fd: number;
-  /** libext2fs takes all after the first ? as options, so the path of a leg cannot be used. */
   readonly #device: string;
-  readonly #extents: Extent[] = [];
+  readonly #found: FoundUses;
   readonly #files = new Map<number, InodeFacts>();
   readonly #paths = new Map<number, readonly string[]>([[2, ['/']]]);
-  #left: ByteRanges;
 
-  constructor(programs: Programs, fd: number, startBytes: number, wanted: ByteRanges) {
+  constructor(programs: Programs, fd: number, startBytes: number, found: FoundUses) {
     this.#programs = programs;
     this.#fd = fd;
-    this.#device = `/dev/fd/3?offset=${startBytes}`;
-    this.#left = wanted;
+    this.#device = deviceAt(startBytes);
+    this.#found = found;
   }
 
-  extents(): Extent[] {
-    return this.#extents.map(({ use, ranges }) => {
-      return { use: { ...use, paths: this.#paths.get(use.inode ?? 0) ?? [] }, ranges };
-    });
-  }
-
-  async run(): Promise<void> {
-    const layout = await this.#readLayout();
-    for (const count of ROUNDS) {
-      if (this.#left.length === 0) return;
-      await this.#findInodes(layout, spreadBlocks(this.#left, layout.blockBytes, count));
-      // In each round, so that the time limit leaves names and not only numbers.
-      await this.#findPaths();
+  /** `isSettled`: no write is on its way to the metadata, so it must be consistent. */
+  async run(isSettled: boolean): Promise<void> {
+    const found = this.#found;
+    const layout = await this.#readLayout(isSettled);
+    const isWalkFaster =
+      layout.usedBlocks > (layout.usedInodes + WALK_START_FILES) * BLOCKS_PER_FILE;
+    const first = isWalkFaster ? [] : [16, 128];
+    for (const round of [...first, 'walk', 16, 128, NUMBERS_MAX, NUMBERS_MAX] as const) {
+      if (found.left.length === 0) return;
+      if (round === 'walk') await walkFiles(this.#treeOf(layout), found);
+      else await this.#findInodes(layout, spreadBlocks(found.left, layout.blockBytes, round));
     }
-    if (this.#left.length > 0) throw new LookupFailure('there are too many');
+    if (found.left.length > 0) throw new LookupFailure('too many blocks belong to no named file');
   }
 
-  #assign(use: Use, ranges: ByteRanges): void {
-    const common = commonBytes(ranges, this.#left);
-    if (common.length > 0) this.#extents.push({ use, ranges: common });
-    this.#left = withoutBytes(this.#left, common);
+  #treeOf({ blockBytes, hasExtents }: ExtLayout): FileTree {
+    const ask = (command: string, inodes: readonly number[]): Promise<string[]> =>
+      this.#ask(
+        inodes.map((inode) => `${command} <${inode}>`),
+        true,
+      );
+    return {
+      root: 2,
+      list: async (inodes) => (await ask('ls -p', inodes)).map(parseEntries),
+      // stat takes five times as long.
+      locate: async (inodes) =>
+        hasExtents
+          ? (await ask('dump_extents', inodes)).map((text) => parseExtents(text, blockBytes))
+          : (await ask('stat', inodes)).map((text) => parseInode(text, blockBytes).ranges),
+    };
   }
 
-  async #readLayout(): Promise<ExtLayout> {
+  async #readLayout(isSettled: boolean): Promise<ExtLayout> {
+    const found = this.#found;
     const dump = await runLookup(this.#programs, 'dumpe2fs', [this.#device], { fd: this.#fd });
     const layout = parseLayout(dump.text);
     if (layout === null) throw new LookupFailure(`dumpe2fs failed: ${dump.complaint}`);
-    for (const { use, ranges } of layout.metadata) this.#assign(use, ranges);
+    for (const extent of layout.metadata) found.add([extent]);
     const beyond = { offset: layout.sizeBytes, length: Number.MAX_SAFE_INTEGER - layout.sizeBytes };
-    this.#assign(usedAs('free'), [beyond]);
-    // A damaged bitmap may call the blocks of a file free.
-    if (dump.hasSucceeded) this.#assign(usedAs('free'), layout.free);
-    else {
-      this.mayBeDamaged = true;
-      this.notes.push(`the file system may be damaged: ${dump.complaint}`);
+    // A damaged or outdated bitmap may call the blocks of a file free.
+    const free = dump.hasSucceeded ? layout.free : [];
+    found.add([{ use: usedAs('free'), ranges: [...free, beyond] }]);
+    if (!dump.hasSucceeded && isSettled) {
+      found.mayBeDamaged = true;
+      found.notes.push(`the file system may be damaged: ${dump.complaint}`);
     }
-    if (layout.needsRecovery) {
-      this.notes.push(
-        'the file system is mounted or was not unmounted; recent changes are not seen',
-      );
-    }
+    // It is large, and no directory lists it.
+    const [journal] = [...layout.reserved].find(([, { kind }]) => kind === 'journal') ?? [];
+    if (journal && found.left.length > 0) await this.#addInodes(layout, [journal], () => []);
     return layout;
   }
 
-  async #findInodes({ blockBytes, reserved }: ExtLayout, blocks: readonly number[]): Promise<void> {
+  async #findInodes(layout: ExtLayout, blocks: readonly number[]): Promise<void> {
+    const { blockBytes } = layout;
     const [answer = ''] = await this.#ask([`icheck ${blocks.join(' ')}`]);
     const owners = parseBlockOwners(answer);
     const inodes = [...new Set(owners.flatMap(([, inode]) => inode ?? []))];
-    const blocksOf = (inode: number | null) =>
+    const blocksOf = (inode: number | null): ByteRanges =>
       owners
         .filter(([, owner]) => owner === inode)
         .map(([block]) => ({ offset: block * blockBytes, length: blockBytes }));
+    await this.#addInodes(layout, inodes, blocksOf);
+    this.#found.add([{ use: usedAs('unclaimed'), ranges: joinRanges(blocksOf(null)) }]);
+  }
+
+  /** `blocksOf`: further blocks of an inode, such as those of its extended attributes. */
+  async #addInodes(
+    { blockBytes, reserved }: ExtLayout,
+    inodes: readonly number[],
+    blocksOf: (inode: number) => ByteRanges,
+  ): Promise<void> {
     const stats = await this.#ask(inodes.map((inode) => `stat <${inode}>`));
-    for (const [index, inode] of inodes.entries()) {
-      const facts = parseInode(stats[index] ?? '', blockBytes);
-      const use = reserved.get(inode) ?? usedAs(facts.isDirectory ? 'directory' : 'file');
-      if (!reserved.has(inode)) this.#files.set(inode, facts);
-      this.#assign({ ...use, inode }, joinRanges([...facts.ranges, ...blocksOf(inode)]));
+    const all = inodes.map((inode, index) => {
+      return { inode, facts: parseInode(stats[index] ?? '', blockBytes) };
+    });
+    for (const { inode, facts } of all) if (!reserved.has(inode)) this.#files.set(inode, facts);
+    try {
+      await this.#findPaths();
+    } finally {
+      this.#found.add(
+        all.map(({ inode, facts }) => {
+          const use = reserved.get(inode) ?? usedAs(facts.isDirectory ? 'directory' : 'file');
+          const ranges = joinRanges([...facts.ranges, ...blocksOf(inode)]);
+          return { use: { ...use, inode, paths: this.#paths.get(inode) ?? [] }, ranges };
+        }),
+      );
     }
-    this.#assign(usedAs('unclaimed'), joinRanges(blocksOf(null)));
   }
 
   async #findPaths(): Promise<void> {
@@ -158,7 +196,7 @@ class ExtSearch {
   }
 
   /** Returns the output of each command. */
-  async #ask(commands: readonly string[]): Promise<string[]> {
+  async #ask(commands: readonly string[], mayBeEmpty = false): Promise<string[]> {
     if (commands.length === 0) return [];
     // debugfs repeats comments and commands, and no file can have this comment in its name.
     const mark = `# ${randomUUID()}\n`;
@@ -169,9 +207,8 @@ class ExtSearch {
     const [, ...parts] = run.text.split(mark);
     const answers = parts.map((part) => part.replace(/^debugfs: .*\n/, ''));
     // It exits with 0 after most failures, but then the command has printed nothing.
-    if (run.hasSucceeded && answers.length === commands.length && !answers.includes('')) {
-      return answers;
-    }
+    const isAnswered = answers.length === commands.length && (mayBeEmpty || !answers.includes(''));
+    if (run.hasSucceeded && isAnswered) return answers;
     throw new LookupFailure(`debugfs failed: ${run.complaint}`);
   }
 }
@@ -187,131 +224,4 @@ function spreadBlocks(ranges: ByteRanges, blockBytes: number, count: number): nu
     skip -= length;
   }
   return blocks;
-}
-
-interface Extent {
-  readonly use: Use;
-  readonly ranges: ByteRanges;
-}
-
-/** What dumpe2fs prints. Ranges are bytes from the start of the file system. */
-interface ExtLayout {
-  readonly blockBytes: number;
-  readonly sizeBytes: number;
-  readonly needsRecovery: boolean;
-  readonly metadata: readonly Extent[];
-  readonly free: ByteRanges;
-  /** The inodes that the file system uses itself. */
-  readonly reserved: ReadonlyMap<number, Use>;
-}
-
-/** By the words of dumpe2fs. */
-const METADATA = {
-  'superblock at': 'superblock',
-  'Group descriptors? at': 'group descriptors',
-  'Reserved GDT blocks at': 'reserved group descriptors',
-  'Block bitmap at': 'block bitmap',
-  'Inode bitmap at': 'inode bitmap',
-  'Inode table at': 'inode table',
-} as const;
-
-const RESERVED_INODES = {
-  'Journal inode': usedAs('journal'),
-  'User quota inode': usedAs('metadata', 'quotas'),
-  'Group quota inode': usedAs('metadata', 'quotas'),
-  'Project quota inode': usedAs('metadata', 'quotas'),
-  'Orphan file inode': usedAs('metadata', 'orphan file'),
-} as const;
-
-/** `12` or `12-15`. `lastBlocks`: the blocks that the last number stands for. */
-function rangeOf(blocks: string, blockBytes: number, lastBlocks = 1): ByteRange {
-  const [first = 0, last = first] = blocks.split('-').map(Number);
-  return { offset: first * blockBytes, length: (last - first + lastBlocks) * blockBytes };
-}
-
-const capturesOf = (text: string, pattern: RegExp): string[] =>
-  Array.from(text.matchAll(pattern), ([, capture = '']) => capture);
-
-/** The output of dumpe2fs. Null if it could not open the file system. */
-function parseLayout(text: string): ExtLayout | null {
-  // The label and the mount point come earlier, and may contain any text.
-  const dump = text.slice(text.lastIndexOf('\nFilesystem magic number:'));
-  const field = (name: string) => Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(dump)?.[1]);
-  const blockBytes = field('Block size');
-  if (!(blockBytes >= 1024)) return null;
-  const clusterBlocks = (field('Cluster size') || blockBytes) / blockBytes;
-  const metadata = Object.entries(METADATA).map(([words, detail]) => {
-    const runs = capturesOf(dump, new RegExp(`${words} ([\\d-]+)`, 'g'));
-    const ranges = joinRanges(runs.map((run) => rangeOf(run, blockBytes)));
-    return { use: usedAs('metadata', detail), ranges };
-  });
-  const boot = { use: usedAs('metadata', 'boot sector'), ranges: [{ offset: 0, length: 1024 }] };
-  const free = capturesOf(dump, /^ {2}Free blocks: (\d.*)$/gm).flatMap((runs) => runs.split(', '));
-  return {
-    blockBytes,
-    sizeBytes: field('Block count') * blockBytes,
-    needsRecovery: /^Filesystem features:.* needs_recovery/m.test(dump),
-    metadata: [boot, ...metadata],
-    free: joinRanges(free.map((run) => rangeOf(run, blockBytes, clusterBlocks))),
-    reserved: new Map([
-      [1, usedAs('metadata', 'bad blocks')],
-      [7, usedAs('metadata', 'resize inode')],
-      ...Object.entries(RESERVED_INODES).map(([name, use]) => [field(name), use] as const),
-    ]),
-  };
-}
-
-/** The output of `icheck`: each block with its inode; null: none. */
-function parseBlockOwners(text: string): (readonly [block: number, inode: number | null])[] {
-  const lines = text.matchAll(/^(\d+)\t(\d*)/gm);
-  return Array.from(lines, ([, block, inode]) => [Number(block), Number(inode) || null]);
-}
-
-interface InodeFacts {
-  readonly isDirectory: boolean;
-  /** The number of its paths. */
-  readonly names: number;
-  readonly ranges: ByteRanges;
-}
-
-/** The output of `stat`. */
-function parseInode(text: string, blockBytes: number): InodeFacts {
-  const type = /^Inode: \d+ +Type: (\w+)/.exec(text)?.[1];
-  // The target of a symbolic link is printed as it is, and may look like a list of blocks.
-  const list = type === 'symlink' ? '' : (/^(?:EXTENTS|BLOCKS):\n(.*)/m.exec(text)?.[1] ?? '');
-  const isDirectory = type === 'directory';
-  return {
-    isDirectory,
-    names: isDirectory ? 1 : Number(/^Links: (\d+)/m.exec(text)?.[1] ?? 1),
-    ranges: joinRanges(capturesOf(list, /\):([\d-]+)/g).map((run) => rangeOf(run, blockBytes))),
-  };
-}
-
-/**
- * The output of `ncheck`: the paths of each inode. debugfs does not escape names, so a directory
- * whose name ends in a newline, a number and a tab adds a path that does not exist. With
- * `isOnePath`, all the output is one path.
- */
-function parsePaths(
-  text: string,
-  inodes: readonly number[],
-  isOnePath = false,
-): Map<number, string[]> {
-  const paths = new Map<number, string[]>(inodes.map((inode) => [inode, []]));
-  const body = text.replace(/^Inode\tPathname\n/, '').replace(/\n$/, '');
-  const next = new RegExp(`\\n(?=(?:${inodes.join('|')})\\t(?:|<\\d+>|\\.\\.\\.)/)`);
-  for (const record of isOnePath ? [body] : body.split(next)) {
-    const [, inode, path = ''] = /^(\d+)\t(.*)$/s.exec(record) ?? [];
-    paths.get(Number(inode))?.push(decodeName(path.replace(/^\/\//, '/')));
-  }
-  return paths;
-}
-
-function decodeName(latin1: string): string {
-  const sequences =
-    /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
-  return latin1.replaceAll(sequences, (sequence) => {
-    const bytes = Buffer.from(sequence, 'latin1');
-    return isUtf8(bytes) ? bytes.toString() : bytes.toString('hex').replaceAll(/../g, '\\x$&');
-  });
 }

@@ -5,31 +5,32 @@
  */
 
 import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
 import type { ByteRange } from '../../core/byte-ranges.ts';
 import { formatCount } from '../../core/sizes.ts';
 import { pathWithSbin } from '../../io/identity/device-content.ts';
 import { pathAnswers } from '../../io/open/probe-device.ts';
 import { formatCause } from '../../io/syscalls/io-error.ts';
-import { pollUntil, whenLate } from '../../io/timers.ts';
+import { whenLate } from '../../io/timers.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { Owner } from '../../schema/owner.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { Mirror } from '../mirror.ts';
 import { isExt } from './ext-files.ts';
-import { findImageOwners, type ImageReport } from './image-owners.ts';
+import { type OpenedData, openExportAsFile, withData } from './fuse-file.ts';
+import { findImageOwners, type Image, type ImageReport } from './image-owners.ts';
 import type { OwnerReport } from './owner-report.ts';
-import { LookupFailure, type Programs, runLookup } from './run-program.ts';
+import { LookupFailure, type Programs } from './run-program.ts';
 
-const SECONDS_MAX = 20;
-export const RANGES_MAX = 1024;
+const SECONDS_MAX = { usual: 20, thorough: 300 } as const;
+export const RANGES_MAX = 100_000;
 
 export interface OwnerOptions {
   /** The indices of legs that are known to be damaged. They are read last. */
   readonly avoid?: readonly number[];
   /** Ends the search early. For commands that handle signals themselves. */
   readonly interruption?: AbortSignal;
+  /** For a command whose answer is the list of files: it waits longer, and may mount an overlay. */
+  readonly isThorough?: boolean;
 }
 
 interface Source {
@@ -41,27 +42,36 @@ interface Source {
 export function findOwners(
   mirror: Mirror,
   ranges: readonly ByteRange[],
-  { avoid = [], interruption }: OwnerOptions = {},
+  options: OwnerOptions = {},
 ): Promise<OwnerReport> {
   const search: Search = async (programs, asked) => {
     const status = await mirror.status();
-    const sources = legsToRead(status, avoid).map(legSource);
+    const sources = legsToRead(status, options.avoid ?? []).map(legSource);
     if (sources.length === 0) sources.push(exportSource(mirror, status, programs));
-    return await searchCopies(programs, sources, status.sizeBytes, asked);
+    return await searchCopies(
+      programs,
+      sources,
+      { sizeBytes: status.sizeBytes, isLive: status.active },
+      asked,
+    );
   };
-  return searchInTime(search, ranges, mirror.caller.env, interruption);
+  return searchInTime(search, ranges, mirror.caller.env, options);
 }
 
-/** The same for a copy of a leg, which needs no mirror. */
-export function findOwnersInFile(
-  image: Pick<LegStatus, 'path' | 'offsetBytes'> & { readonly sizeBytes: number },
+/** The same for legs, or copies of them, that need no mirror. The best one comes first. */
+export function findOwnersInFiles(
+  legs: readonly Pick<LegStatus, 'path' | 'offsetBytes'>[],
+  data: MirrorData,
   ranges: readonly ByteRange[],
   env: Mirror['caller']['env'],
+  options: OwnerOptions = {},
 ): Promise<OwnerReport> {
   const search: Search = (programs, asked) =>
-    searchCopies(programs, [legSource(image)], image.sizeBytes, asked);
-  return searchInTime(search, ranges, env);
+    searchCopies(programs, legs.map(legSource), data, asked);
+  return searchInTime(search, ranges, env, options);
 }
+
+type MirrorData = Pick<Image, 'sizeBytes' | 'isLive'>;
 
 type Search = (programs: Programs, ranges: readonly ByteRange[]) => Promise<OwnerReport>;
 
@@ -69,18 +79,20 @@ async function searchInTime(
   search: Search,
   ranges: readonly ByteRange[],
   env: Mirror['caller']['env'],
-  interruption?: AbortSignal,
+  { interruption, isThorough = false }: OwnerOptions,
 ): Promise<OwnerReport> {
   if (ranges.length === 0) return { ranges: [], notes: [] };
+  const seconds = SECONDS_MAX[isThorough ? 'thorough' : 'usual'];
   const limit = new AbortController();
-  const late = new LookupFailure(`the search was given up after ${SECONDS_MAX} seconds`);
+  const late = new LookupFailure(`the search was given up after ${seconds} seconds`);
   const programs: Programs = {
     searchPath: pathWithSbin(env),
+    mayMount: isThorough,
     limit: AbortSignal.any([limit.signal, interruption ?? limit.signal]),
   };
   const asked = ranges.slice(0, RANGES_MAX);
   const found = search(programs, asked).catch(failed);
-  const report = await whenLate(found, SECONDS_MAX * 1000, () => limit.abort(late));
+  const report = await whenLate(found, seconds * 1000, () => limit.abort(late));
   const surplus = `only the first ${formatCount(RANGES_MAX)} ranges of bytes were looked up`;
   return {
     ranges: ranges.map(({ offset, length }, index) => {
@@ -102,19 +114,13 @@ function failed({ message }: Error): ImageReport {
 async function searchCopies(
   programs: Programs,
   sources: readonly Source[],
-  sizeBytes: number,
+  data: MirrorData,
   ranges: readonly ByteRange[],
 ): Promise<OwnerReport> {
   const reports: ImageReport[] = [];
   for (const { offsetBytes, open } of sources) {
-    const search = async (data: OpenedData) => {
-      const image = { fd: data.fd, offsetBytes, sizeBytes };
-      try {
-        return await findImageOwners(programs, image, ranges);
-      } finally {
-        await data.close();
-      }
-    };
+    const search = (opened: OpenedData): Promise<ImageReport> =>
+      withData(opened, (fd) => findImageOwners(programs, { fd, offsetBytes, ...data }, ranges));
     const report = await open().then(search).catch(failed);
     reports.push(report);
     if (gapsIn(report) === 0 || programs.limit.aborted) break;
@@ -125,7 +131,9 @@ async function searchCopies(
 /** Measures what another leg might tell better; 0: nothing. */
 function gapsIn({ ranges, damagedVolumes }: ImageReport): number {
   if (ranges.length === 0) return Infinity;
-  const gaps = ranges.map(({ owners }) => Math.max(0, ...owners.map(gapOf)));
+  const gaps = ranges.map(({ owners }) =>
+    owners.reduce((gap, one) => Math.max(gap, gapOf(one)), 0),
+  );
   return gaps.reduce((sum, gap) => sum + gap, damagedVolumes);
 }
 
@@ -169,45 +177,4 @@ function exportSource(mirror: Mirror, { name, exports }: MirrorStatus, programs:
     throw new LookupFailure(`no local leg is in sync, and ${name} is not active on this machine`);
   }
   return { offsetBytes: 0, open: () => openExportAsFile(programs, uri) };
-}
-
-const POLL_MS = 10;
-const UNMOUNT_MS_MAX = 5_000;
-
-interface OpenedData {
-  readonly fd: number;
-  close(): Promise<void>;
-}
-
-/**
- * Opens the NBD export of an active mirror as a file, with nbdfuse, which needs no root.
- * The mount is detached as soon as the file is open. So nbdfuse ends when the file is closed, also
- * if this process is killed. Throws `LookupFailure`.
- */
-async function openExportAsFile(programs: Programs, uri: string): Promise<OpenedData> {
-  // Without it the mount would stay.
-  await runLookup(programs, 'fusermount3', ['--version']);
-  const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'mirrorctl-'));
-  const file = path.join(directory, 'mirror');
-  let failure: string | null = null;
-  const ended = runLookup(programs, 'nbdfuse', ['--readonly', '--connections=1', file, uri])
-    .then(({ complaint }) => `nbdfuse failed: ${complaint}`)
-    .catch((error: Error) => error.message)
-    .then((reason) => {
-      failure = reason;
-    });
-  try {
-    await pollUntil(() => failure !== null || fs.existsSync(file), { everyMs: POLL_MS });
-    if (failure !== null) throw new LookupFailure(failure);
-    const fd = fs.openSync(file, 'r');
-    const close = async () => {
-      fs.closeSync(fd);
-      await ended;
-    };
-    return { fd, close };
-  } finally {
-    const limit = AbortSignal.timeout(UNMOUNT_MS_MAX);
-    await runLookup({ ...programs, limit }, 'fusermount3', ['-u', '-z', directory]);
-    fs.rmdirSync(directory);
-  }
 }

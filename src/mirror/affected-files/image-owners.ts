@@ -1,7 +1,7 @@
 /** Finds the owners of bytes in one copy of a mirror's data. */
 
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
-import { commonBytes, joinRanges, withoutBytes } from '../../core/byte-ranges.ts';
+import { commonBytes, endOf, joinRanges, withoutBytes } from '../../core/byte-ranges.ts';
 import { type DeviceContent, parseProbe } from '../../io/identity/device-content.ts';
 import {
   type Partition,
@@ -10,19 +10,31 @@ import {
   readPartitionTables,
 } from '../../legs/sources/partition-table.ts';
 import type { Owner, Use } from '../../schema/owner.ts';
+import { findBtrfsUses } from './btrfs-files.ts';
 import { findExtUses, isExt } from './ext-files.ts';
+import { FoundUses, moved } from './found-uses.ts';
+import { readLogicalVolumes } from './logical-volumes.ts';
 import { type OwnerReport, usedAs } from './owner-report.ts';
-import { type Programs, runLookup } from './run-program.ts';
+import { LookupFailure, type Programs, runLookup } from './run-program.ts';
+import { findXfsUses } from './xfs-files.ts';
 
 /** The data of a mirror, open for reading. */
 export interface Image {
   readonly fd: number;
   readonly offsetBytes: number;
   readonly sizeBytes: number;
+  /** Its mirror is active. */
+  readonly isLive?: boolean;
 }
 
-/** A partition, or the whole of a mirror without a table. */
-type Volume = Omit<Partition, 'number'> & { readonly number: number | null };
+/** A partition, a logical volume, or the whole of a mirror without a table. */
+interface Volume {
+  readonly place: Pick<Owner, 'partition' | 'partitionName' | 'volume'>;
+  /** Bytes of the mirror, in the order of the volume. */
+  readonly pieces: readonly ByteRange[];
+  /** Why its content cannot be read. */
+  readonly obstacle?: string | null;
+}
 
 interface OwnedBytes {
   readonly owner: Owner;
@@ -34,7 +46,7 @@ export interface ImageReport extends OwnerReport {
   readonly damagedVolumes: number;
 }
 
-const OUTSIDE = { partition: null, partitionName: null, content: null } as const;
+const OUTSIDE = { partition: null, partitionName: null } as const;
 
 /** Throws `LookupFailure`. */
 export async function findImageOwners(
@@ -42,75 +54,127 @@ export async function findImageOwners(
   image: Image,
   ranges: readonly ByteRange[],
 ): Promise<ImageReport> {
-  let damagedVolumes = 0;
-  const notes = new Set<string>();
-  const whole: Volume = { number: null, name: null, offset: 0, length: image.sizeBytes };
   const table = await chooseTable(programs, image);
-  const owned: OwnedBytes[] = [];
-  let left = joinRanges(ranges);
-  const assign = (owner: Owner, bytes: ByteRanges) => {
-    const common = commonBytes(left, bytes);
-    if (common.length > 0) owned.push({ owner, ranges: common });
-    left = withoutBytes(left, common);
-  };
-  assign({ ...OUTSIDE, ...usedAs('partition-table') }, table?.own ?? []);
-  for (const volume of table?.partitions ?? [whole]) {
-    const inside = commonBytes(left, [volume]);
-    if (inside.length === 0) continue;
-    const found = await findVolumeOwners(programs, image, volume, inside);
-    for (const one of found.owned) assign(one.owner, one.ranges);
-    for (const note of found.notes) notes.add(note);
-    if (found.mayBeDamaged) damagedVolumes += 1;
+  const whole = [{ offset: 0, length: image.sizeBytes }];
+  const search = new ImageSearch(programs, image, joinRanges(ranges));
+  search.assign({ ...OUTSIDE, content: null, ...usedAs('partition-table') }, table?.own ?? []);
+  if (table === null) await search.searchVolume({ place: OUTSIDE, pieces: whole });
+  for (const { number, name, offset, length } of table?.partitions ?? []) {
+    const place = { partition: number, partitionName: name };
+    await search.searchVolume({ place, pieces: [{ offset, length }] });
   }
-  assign({ ...OUTSIDE, ...usedAs('unpartitioned') }, [whole]);
+  search.assign({ ...OUTSIDE, content: null, ...usedAs('unpartitioned') }, whole);
+  const ownersIn = indexOwners(search.owned);
   return {
     ranges: ranges.map(({ offset, length }) => {
-      return { offset, length, owners: ownersIn(owned, { offset, length }) };
+      return { offset, length, owners: ownersIn({ offset, length }) };
     }),
-    notes: [...notes],
+    notes: [...search.notes],
     partitionOffsets: new Map(table?.partitions.map(({ number, offset }) => [number, offset])),
-    damagedVolumes,
+    damagedVolumes: search.damagedVolumes,
   };
 }
 
-/** The last entry of `owned` has all of `wanted`, for the bytes that no earlier one has. */
-async function findVolumeOwners(
-  programs: Programs,
-  image: Image,
-  volume: Volume,
-  wanted: ByteRanges,
-): Promise<{
-  readonly owned: readonly OwnedBytes[];
-  readonly notes: readonly string[];
-  readonly mayBeDamaged: boolean;
-}> {
-  // What was found in other partitions before the time limit is kept.
-  const probed = programs.limit.aborted ? null : await contentOf(programs, image, volume);
-  const content = probed?.type ?? null;
-  const ownerOf = (use: Use): Owner => {
-    return { partition: volume.number, partitionName: volume.name, content, ...use };
-  };
-  const rest = { owner: ownerOf(usedAs('unknown')), ranges: wanted };
-  if (!isExt(content)) return { owned: [rest], notes: [], mayBeDamaged: false };
-  const start = image.offsetBytes + volume.offset;
-  const { extents, notes, mayBeDamaged } = await findExtUses(
-    programs,
-    image.fd,
-    start,
-    moved(wanted, -volume.offset),
-  );
-  const owned = extents.map(({ use, ranges }) => {
-    return { owner: ownerOf(use), ranges: moved(ranges, volume.offset) };
-  });
-  return { owned: [...owned, rest], notes, mayBeDamaged };
+function finderFor(content: string | null): typeof findExtUses | null {
+  if (isExt(content)) return findExtUses;
+  if (content === 'xfs') return findXfsUses;
+  return content === 'btrfs' ? findBtrfsUses : null;
 }
+
+class ImageSearch {
+  readonly owned: OwnedBytes[] = [];
+  readonly notes = new Set<string>();
+  damagedVolumes = 0;
+  readonly #programs: Programs;
+  readonly #image: Image;
+  #left: ByteRanges;
+
+  constructor(programs: Programs, image: Image, wanted: ByteRanges) {
+    this.#programs = programs;
+    this.#image = image;
+    this.#left = wanted;
+  }
+
+  /** Takes those of `bytes` that have no owner yet. */
+  assign(owner: Owner, bytes: ByteRanges): void {
+    const common = commonBytes(this.#left, bytes);
+    if (common.length > 0) this.owned.push({ owner, ranges: common });
+    this.#left = withoutBytes(this.#left, common);
+  }
+
+  async searchVolume(volume: Volume): Promise<void> {
+    const { place, pieces, obstacle = null } = volume;
+    const [first] = pieces;
+    if (first === undefined || commonBytes(this.#left, joinRanges(pieces)).length === 0) return;
+    let content: string | null = null;
+    try {
+      if (obstacle !== null) throw new LookupFailure(obstacle);
+      const probed = await contentOf(this.#programs, this.#image, first);
+      content = probed?.type ?? null;
+      if (content === 'LVM2_member' && place.volume === undefined)
+        await this.#searchLvm(place, first);
+      else if (probed !== null) await this.#searchContent(volume, probed);
+    } catch (error) {
+      // What was found before, also in other volumes, is kept.
+      if (!(error instanceof LookupFailure)) throw error;
+      this.notes.add(`not all files are named: ${error.message}`);
+    }
+    this.assign({ ...place, content, ...usedAs('unknown') }, joinRanges(pieces));
+  }
+
+  async #searchLvm(place: Volume['place'], { offset, length }: ByteRange): Promise<void> {
+    const read = readerOf(this.#programs, this.#image);
+    const volumes = await readLogicalVolumes((at, count) => read(offset + at, count), length);
+    for (const { name, pieces, obstacle } of volumes) {
+      const volume = { place: { ...place, volume: name }, pieces: moved(pieces, offset), obstacle };
+      await this.searchVolume(volume);
+    }
+  }
+
+  async #searchContent({ place, pieces }: Volume, { type, usage }: KnownContent): Promise<void> {
+    const find = finderFor(type);
+    if (usage === 'crypto')
+      throw new LookupFailure(`${type} is encrypted, and the legs hold only its ciphertext`);
+    if (find === null && (usage === 'filesystem' || usage === 'raid'))
+      throw new LookupFailure(`mirrorctl reads ext2 to ext4, XFS, btrfs and LVM, but not ${type}`);
+    if (find === null) return;
+    let end = 0;
+    const spans = pieces.map(({ offset, length }) => {
+      end += length;
+      return { inMirror: { offset, length }, inVolume: { offset: end - length, length } };
+    });
+    const convert = (ranges: ByteRanges, from: Side, to: Side): ByteRanges =>
+      joinRanges(
+        spans.flatMap((one) =>
+          moved(commonBytes(ranges, [one[from]]), one[to].offset - one[from].offset),
+        ),
+      );
+    const found = new FoundUses(convert(this.#left, 'inMirror', 'inVolume'));
+    const { fd, offsetBytes, isLive = false } = this.#image;
+    try {
+      await find(this.#programs, { fd, pieces: moved(pieces, offsetBytes), isLive }, found);
+    } finally {
+      const ownerOf = (use: Use): Owner => ({ ...place, content: type, ...use });
+      const owned = found.extents.map(({ use, ranges }) => {
+        return { owner: ownerOf(use), ranges: convert(ranges, 'inVolume', 'inMirror') };
+      });
+      for (const one of owned) this.owned.push(one);
+      this.#left = withoutBytes(this.#left, joinRanges(owned.flatMap(({ ranges }) => ranges)));
+      for (const note of found.notes) this.notes.add(note);
+      if (found.mayBeDamaged) this.damagedVolumes += 1;
+    }
+  }
+}
+
+type Side = 'inMirror' | 'inVolume';
+type KnownContent = Extract<DeviceContent, { readonly kind: 'known' }>;
 
 /** Null if blkid recognizes nothing. With the size, it ignores the ends of other partitions. */
 async function contentOf(
   programs: Programs,
   { fd, offsetBytes }: Image,
   { offset, length }: ByteRange,
-): Promise<Extract<DeviceContent, { readonly kind: 'known' }> | null> {
+): Promise<KnownContent | null> {
   const place = [`--offset=${offsetBytes + offset}`, `--size=${length}`, '/dev/fd/3'];
   const words = ['--probe', '--output=udev', ...place];
   const content = parseProbe((await runLookup(programs, 'blkid', words, { fd })).text);
@@ -118,7 +182,7 @@ async function contentOf(
 }
 
 export interface FoundPartition extends Partition {
-  readonly content: Extract<DeviceContent, { readonly kind: 'known' }> | null;
+  readonly content: KnownContent | null;
 }
 
 /** Empty without a partition table. Throws `LookupFailure`. */
@@ -149,23 +213,38 @@ function readerOf(programs: Programs, { fd, offsetBytes, sizeBytes }: Image): Re
     const bytes = Buffer.alloc(length);
     if (offset < 0 || offset + length > sizeBytes) return bytes;
     const place = [`skip=${offsetBytes + offset}`, `count=${length}`];
-    const words = ['if=/dev/fd/3', 'iflag=skip_bytes,count_bytes', ...place];
+    const words = ['if=/dev/fd/3', 'bs=64K', 'iflag=skip_bytes,count_bytes,fullblock', ...place];
     bytes.write((await runLookup(programs, 'dd', words, { fd })).text, 'latin1');
     return bytes;
   };
 }
 
-function moved(ranges: ByteRanges, distance: number): ByteRanges {
-  return ranges.map(({ offset, length }) => ({ offset: offset + distance, length }));
-}
-
-/** In the order of their first bytes in `range`, each once. */
-function ownersIn(owned: readonly OwnedBytes[], range: ByteRange): Owner[] {
-  const owners = owned
+/** Returns a search for the owners of a range: in the order of their first bytes in it, each once. */
+function indexOwners(owned: readonly OwnedBytes[]): (range: ByteRange) => Owner[] {
+  const pieces = owned
     .flatMap(({ owner, ranges }) => {
-      const [first] = commonBytes(ranges, [range]);
-      return first === undefined ? [] : [{ owner, at: first.offset }];
+      const key = JSON.stringify(owner);
+      return ranges.map((range) => ({ range, owner, key, reach: 0 }));
     })
-    .sort((one, other) => one.at - other.at);
-  return [...new Map(owners.map(({ owner }) => [JSON.stringify(owner), owner])).values()];
+    .sort((one, other) => one.range.offset - other.range.offset);
+  // Files can share bytes, so the ends of the pieces do not ascend, but their maximum so far does.
+  for (const [index, piece] of pieces.entries())
+    piece.reach = Math.max(pieces[index - 1]?.reach ?? 0, endOf(piece.range));
+  const firstReaching = (offset: number): number => {
+    let [low, high] = [0, pieces.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((pieces[middle]?.reach ?? 0) > offset) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  };
+  return (wanted) => {
+    const owners = new Map<string, Owner>();
+    for (let at = firstReaching(wanted.offset); ; at += 1) {
+      const piece = pieces[at];
+      if (piece === undefined || piece.range.offset >= endOf(wanted)) return [...owners.values()];
+      if (endOf(piece.range) > wanted.offset) owners.set(piece.key, piece.owner);
+    }
+  };
 }

@@ -5,7 +5,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { printable } from '../../core/printable.ts';
 import { formatCount } from '../../core/sizes.ts';
-import { formatOwner, type OwnedBytes, type OwnerKind, type Use } from '../../schema/owner.ts';
+import {
+  formatOwner,
+  listOwners,
+  type OwnedBytes,
+  type OwnerKind,
+  type Use,
+} from '../../schema/owner.ts';
 
 export interface OwnedRange extends OwnedBytes {
   /** Only for a mismatch, which lies in one region. */
@@ -28,14 +34,17 @@ export function usedAs(kind: OwnerKind, detail: string | null = null): Use {
 const LINES_MAX = 40;
 
 /**
- * Each owner once, or once for each region of a mismatch; then the notes. Empty if the mirror holds
- * nothing that is known.
+ * Each owner once, the files first, or once for each region of a mismatch; then the notes. Empty if
+ * the mirror holds nothing that is known. Only a terminal gets a shortened list.
  */
-export function formatOwners({ ranges, notes }: OwnerReport): string[] {
-  const all = new Set(groupByRegions(ranges));
-  const surplus = all.size - LINES_MAX;
+export function formatOwners({ ranges, notes }: OwnerReport, isTerminal = true): string[] {
+  const all = ranges.some(({ region }) => region !== undefined)
+    ? [...new Set(groupByRegions(ranges))]
+    : listOwners(ranges.flatMap(({ owners }) => owners));
+  const shown = isTerminal ? all.slice(0, LINES_MAX) : all;
+  const surplus = all.length - shown.length;
   return [
-    ...[...all].slice(0, LINES_MAX),
+    ...shown,
     ...(surplus > 0 ? [`and ${formatCount(surplus)} more; --json lists them`] : []),
     ...notes.map((note) => `note: ${note}`),
   ].map(printable);

@@ -1,11 +1,14 @@
 /** Runs a program that examines a mirror, and does not wait for it beyond a time limit. */
 
+import { tmpdir } from 'node:os';
 import { runProgram } from '../../io/programs.ts';
 import { formatCause } from '../../io/syscalls/io-error.ts';
 
 export interface Programs {
   /** The directories of the programs, as in PATH. */
   readonly searchPath: string;
+  /** The kernel may mount an overlay. It trusts what it mounts, so no command does that in passing. */
+  readonly mayMount?: boolean;
   /** Its reason is an `Error`. */
   readonly limit: AbortSignal;
 }
@@ -14,6 +17,7 @@ export interface ProgramOutput {
   /** One character for each byte. */
   readonly text: string;
   readonly hasSucceeded: boolean;
+  readonly exitCode: number | null;
   /** Its last message. */
   readonly complaint: string;
 }
@@ -23,12 +27,25 @@ export class LookupFailure extends Error {}
 
 const PACKAGES = {
   blkid: 'util-linux',
+  btrfs: 'btrfs-progs',
   dd: 'coreutils',
   debugfs: 'e2fsprogs',
   dumpe2fs: 'e2fsprogs',
+  e2fsck: 'e2fsprogs',
+  'qemu-nbd': 'qemu-utils',
+  unshare: 'util-linux',
+  xfs_db: 'xfsprogs',
+  xfs_logprint: 'xfsprogs',
   nbdfuse: 'libnbd-bin',
   fusermount3: 'fuse3',
 } as const;
+
+interface LookupOptions {
+  readonly fd?: number;
+  readonly input?: string;
+  /** Gets all of the output, however long it is. */
+  readonly onOutput?: (text: string) => void;
+}
 
 /**
  * The program gets `fd` as /dev/fd/3, and no locale, so its output is English. Throws
@@ -38,15 +55,16 @@ export async function runLookup(
   { searchPath, limit }: Programs,
   program: keyof typeof PACKAGES,
   words: readonly string[],
-  { fd, input = '' }: { readonly fd?: number; readonly input?: string } = {},
+  { fd, input = '', onOutput }: LookupOptions = {},
 ): Promise<ProgramOutput> {
   const run = await runProgram(program, words, {
-    env: { PATH: searchPath, DEBUGFS_PAGER: '__none__' },
+    env: { PATH: searchPath, TMPDIR: tmpdir(), DEBUGFS_PAGER: '__none__' },
     cwd: '/',
     stdio: ['pipe', 'pipe', 'pipe', fd ?? 'ignore'],
     encoding: 'latin1',
     input,
     limit,
+    ...(onOutput && { onOutput }),
   });
   if (run.outcome === 'timed-out') throw new LookupFailure((limit.reason as Error).message);
   if (run.outcome === 'not-installed')
@@ -55,5 +73,6 @@ export async function runLookup(
     throw new LookupFailure(`cannot run ${program}: ${formatCause(run.error)}`);
   const last = run.messages.trim().split('\n').at(-1) || `exit code ${run.exitCode}`;
   const complaint = last.replace(`${program}: `, '').replace(/ while .*\/dev\/fd\/3.*/, '');
-  return { text: run.output, hasSucceeded: run.failure === null, complaint };
+  const hasSucceeded = onOutput ? run.exitCode === 0 : run.failure === null;
+  return { text: run.output, hasSucceeded, exitCode: run.exitCode, complaint };
 }

@@ -3,10 +3,12 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { ByteRange } from '../../../src/core/byte-ranges.ts';
+import { lvmCrc } from '../../../src/forensics/foreign/lvm-volume.ts';
 import { findImageOwners } from '../../../src/mirror/affected-files/image-owners.ts';
 import { formatOwners } from '../../../src/mirror/affected-files/owner-report.ts';
 import type { Programs } from '../../../src/mirror/affected-files/run-program.ts';
-import { describeUnless } from '../../io/scratch-devices.ts';
+import { noFuse } from '../../end-to-end/support/no-fuse.ts';
+import { describeUnless, missing } from '../../io/scratch-devices.ts';
 import { overwrite } from '../../overwrite-file.ts';
 import { WAIT_LIMIT } from '../../wait-limit.ts';
 import {
@@ -31,9 +33,14 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(directory, { recursive: true }));
 
-async function reportOf(file: string, ranges: readonly ByteRange[], programs = PROGRAMS) {
+async function reportOf(
+  file: string,
+  ranges: readonly ByteRange[],
+  programs = PROGRAMS,
+  isLive = false,
+) {
   const fd = fs.openSync(file, 'r');
-  const image = { fd, offsetBytes: 0, sizeBytes: fs.statSync(file).size };
+  const image = { fd, offsetBytes: 0, sizeBytes: fs.statSync(file).size, isLive };
   return await findImageOwners(programs, image, ranges).finally(() => fs.closeSync(fd));
 }
 
@@ -56,12 +63,12 @@ describeUnless(noImageTools)('partitions', () => {
     overwrite(image, 5 * MIB, fs.readFileSync(swap));
     makeExt(image, { offset: 7 * MIB, length: 4 * MIB }, makeTree(directory, ['a b']));
     expect(await linesOf(image, { offset: 0, length: 7 * MIB }, placeOf(image, 0))).toEqual([
+      'partition 7, /a b',
       'partition table',
       'space outside the partitions',
       'partition 1',
       'partition 5',
       'partition 6, swap',
-      'partition 7, /a b',
     ]);
   });
 
@@ -171,14 +178,24 @@ describeUnless(noImageTools)('files', () => {
     ]);
   });
 
-  test('a journal that needs recovery is mentioned, and not replayed', async () => {
-    const image = fileSystem(makeTree(directory, ['a']));
+  test('more files than icheck can find are all named, and directories are only counted', async () => {
+    const names = Array.from({ length: 2400 }, (_, number) => `d${number % 60}/f${number}`);
+    const image = blankImage(path.join(directory, 'fs.img'), 32 * MIB);
+    const whole = { offset: 0, length: 32 * MIB };
+    makeExt(image, whole, makeTree(directory, names));
+    const lines = formatOwners(await reportOf(image, [whole]), false);
+    expect(lines.slice(0, 2400).sort()).toEqual(names.map((one) => `/${one}`).sort());
+    expect(lines[2400]).toBe('62 directories');
+  });
+
+  test('the outdated bitmaps of a mounted file system are no damage', async () => {
+    const image = fileSystem(makeTree(directory, ['a']), '-b', '1024');
     run('debugfs', ['-w', '-R', 'feature needs_recovery', image]);
+    const bitmap = Number(/Block bitmap at (\d+)/.exec(run('dumpe2fs', [image]))?.[1]);
+    overwrite(image, bitmap * 1024, Buffer.alloc(1024));
     const before = fs.statSync(image).mtimeMs;
-    expect(await linesOf(image, placeOf(image, 0))).toEqual([
-      '/a',
-      'note: the file system is mounted or was not unmounted; recent changes are not seen',
-    ]);
+    const lines = formatOwners(await reportOf(image, [placeOf(image, 0)], PROGRAMS, true));
+    expect([lines[0], lines.join().includes('damaged')]).toEqual(['/a', false]);
     expect(fs.statSync(image).mtimeMs).toBe(before);
   });
 
@@ -224,5 +241,53 @@ describeUnless(noImageTools)('without an answer of debugfs the partition is name
     await vi.waitUntil(() => fs.existsSync(started), WAIT_LIMIT);
     limit.abort(new Error('too late'));
     expect(await lines).toEqual(['partition 1, ext4', 'note: not all files are named: too late']);
+  });
+});
+
+describeUnless(noImageTools ?? noFuse ?? missing('qemu-nbd'))('volumes', () => {
+  /** A physical volume whose extents of 1 MiB begin at 1 MiB. `vg/lv` has these, in this order. */
+  function physicalVolume(extents: readonly number[], content: Buffer): string {
+    const image = blankImage(path.join(directory, 'pv.img'), 12 * MIB);
+    const id = 'abcdef-ghij-klmn-opqr-stuv-wxyz-012345';
+    const label = Buffer.alloc(512);
+    label.write('LABELONE\x01');
+    label.write(`\x20\0\0\0LVM2 001${id.replaceAll('-', '')}`, 20);
+    for (const [index, value] of [12 * MIB, MIB, 0, 0, 0, 4096, 8192].entries())
+      label.writeUInt32LE(value, 64 + 8 * index);
+    label.writeUInt32LE(lvmCrc(label.subarray(20)), 16);
+    overwrite(image, 512, label);
+    const segments = extents.map((extent, index) => {
+      overwrite(image, (1 + extent) * MIB, content.subarray(index * MIB, (index + 1) * MIB));
+      return `segment${index + 1} { start_extent = ${index} extent_count = 1 type = "striped" stripe_count = 1 stripes = ["pv0", ${extent}] }`;
+    });
+    const text = `vg {\nid = "${id}"\nseqno = 1\nextent_size = 2048
+      physical_volumes { pv0 { id = "${id}" status = [] dev_size = 24576 pe_start = 2048 pe_count = 11 } }
+      logical_volumes { lv { id = "${id}" status = ["VISIBLE"] ${segments.join('\n')} } } }`;
+    overwrite(image, 4096 + 512, Buffer.from(text));
+    return image;
+  }
+
+  test('a file is named in a logical volume whose extents are out of order', async () => {
+    const content = fs.readFileSync(fileSystem(makeTree(directory, ['a', 'b'])));
+    const image = physicalVolume([9, 4, 7, 0, 2, 1, 8, 5], content);
+    expect(await linesOf(image, placeOf(image, 1))).toEqual(['volume vg/lv, /b']);
+  });
+
+  test('an encrypted volume says why its files are not named', async () => {
+    const image = blankImage(path.join(directory, 'luks.img'), 4 * MIB);
+    overwrite(image, 0, Buffer.from('LUKS\xba\xbe\0\x01', 'latin1'));
+    expect(await linesOf(image, sectorAt(MIB))).toEqual([
+      'crypto_LUKS',
+      expect.stringContaining('is encrypted'),
+    ]);
+  });
+
+  test.skipIf(missing('mkfs.btrfs'))('a file of btrfs is named in a partition', async () => {
+    const inner = blankImage(path.join(directory, 'btrfs.img'), 120 * MIB);
+    run('mkfs.btrfs', ['-q', '--rootdir', makeTree(directory, ['x/a', 'x/b']), inner]);
+    const image = blankImage(path.join(directory, 'disk.img'), 130 * MIB);
+    run('sfdisk', ['-q', image], 'label: dos\nstart=2048\n');
+    run('dd', [`if=${inner}`, `of=${image}`, 'bs=1M', 'seek=1', 'conv=sparse,notrunc']);
+    expect(await linesOf(image, placeOf(image, 1))).toEqual(['partition 1, /x/b']);
   });
 });
