@@ -24,6 +24,7 @@ import { within } from '../io/timers.ts';
 import type { ListenAddress } from '../nbd/server/nbd-listener.ts';
 import type { BackupLine } from '../schema/backup-line.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
+import { isLoneLeg } from '../schema/lone-leg.ts';
 import { countRequests } from '../schema/status/engine-counters.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { thawed, watchForFreeze, whenThawed } from '../state-dir/frozen-directory.ts';
@@ -39,7 +40,7 @@ import { followEngineSettings } from './apply-settings.ts';
 import type { ControlAnswer, ControlRequest } from './control/protocol/messages.ts';
 import { secondSocket } from './control-sockets.ts';
 import { Alerts } from './events/alerts.ts';
-import { DamageEvents } from './events/damage-events.ts';
+import { DamageEvents, SUM_UP_AFTER_MS } from './events/damage-events.ts';
 import { EventHooks } from './events/event-hooks.ts';
 import { EventLog } from './events/event-log.ts';
 import {
@@ -357,8 +358,7 @@ export class ActiveMirror {
     if (what !== null && this.#damageEvents.admits(event, performance.now())) {
       this.#report(withConnectionProblem(what, connection, this.definition));
     }
-    const notices = this.#damageEvents.noticesOf(event, this.definition, performance.now());
-    for (const one of notices) this.#report(one);
+    this.#reportDamage(event);
     this.#history?.handleEvent(event);
   }
 
@@ -366,7 +366,8 @@ export class ActiveMirror {
     const exports = uris.slice(0, this.#activeStore.request.listen.length);
     this.exports = exports;
     const { plan, missingAtStart, clients } = this.#activeStore;
-    const started = startNotices(plan, exports, missingAtStart, this.definition.legs);
+    const isAlone = this.monitor.alerts.trouble.read().incidents.some(isLoneLeg);
+    const started = startNotices(plan, exports, missingAtStart, this.definition.legs, isAlone);
     for (const what of [...started, ...clients.refusals]) this.#events.record(what);
     const { error } = this.#reload.check;
     if (error !== null) this.#report(notice('record-unreadable', 'warning', error.message));
@@ -393,7 +394,20 @@ export class ActiveMirror {
   }
 
   /** Records an event and shows it on the terminal. */
+  #reportDamage(event: Extract<FromWorker, { kind: 'event' }>['event']): void {
+    const hadUntold = this.#damageEvents.hasUntold;
+    const notices = this.#damageEvents.noticesOf(event, this.definition, performance.now());
+    for (const one of notices) this.#report(one);
+    if (!hadUntold && this.#damageEvents.hasUntold)
+      setTimeout(() => this.#sumUpDamage(), SUM_UP_AFTER_MS).unref();
+  }
+
+  #sumUpDamage(): void {
+    for (const one of this.#damageEvents.sumUp(this.definition)) this.#report(one);
+  }
+
   #report(what: Notice): void {
+    if (what.event === 'check-finished') this.#sumUpDamage();
     this.#events.record(what);
     // The messages of a daemon in the background are in the state directory.
     whenThawed(() => this.#onEvent(what));
@@ -416,6 +430,7 @@ export class ActiveMirror {
     const badLegs = (await this.#badLegs) ?? [];
     await thawed();
     this.#saved.report();
+    this.#sumUpDamage();
     this.monitor.grades.end();
     this.legWatch.close();
     this.spares.close();

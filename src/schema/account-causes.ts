@@ -24,7 +24,12 @@ export const KIND_OF_CAUSE: Partial<Record<EventName, Cause['kind']>> = {
   'version-saved': 'damage',
 };
 
-const DETAILS: readonly EventName[] = ['activated', 'copies-counted', 'recovery-started'];
+const DETAILS: readonly EventName[] = [
+  'activated',
+  'deactivated',
+  'copies-counted',
+  'recovery-started',
+];
 
 export const isCause = ({ event }: Pick<EngineEvent, 'event'>): boolean =>
   Object.hasOwn(KIND_OF_CAUSE, event);

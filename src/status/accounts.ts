@@ -10,18 +10,12 @@
  * Each cause ends on its own, so a leg that is gone for good does not absorb the incidents of later years.
  */
 
-import {
-  type ByteRanges,
-  bytesIn,
-  joinRanges,
-  overlaps,
-  withoutBytes,
-} from '../core/byte-ranges.ts';
+import { bytesIn, joinRanges, overlaps, withoutBytes } from '../core/byte-ranges.ts';
 import { FAILED_CHECKSUM } from '../io/syscalls/io-error.ts';
 import type { Account, Cause, Difference } from '../schema/account.ts';
 import { hasFindings, isCause, KIND_OF_CAUSE } from '../schema/account-causes.ts';
 import { isBeforeRelease } from '../schema/clock.ts';
-import type { EngineEvent, EventFields } from '../schema/event.ts';
+import type { EngineEvent, EventFields, EventName } from '../schema/event.ts';
 import { differenceOf, textIn } from './account-differences.ts';
 
 const END_OF_CAUSE = { crash: 'compared', leg: 'whole', damage: 'sound' } as const;
@@ -48,9 +42,52 @@ export function foldAccounts(
   // The events of other machines are added late. Those of one machine are in order, whatever its clock did.
   const isMixed = events.some(({ fields }) => 'node' in fields);
   const ordered = isMixed ? events.toSorted((one, other) => elapsed(other.at, one.at)) : events;
-  for (const event of ordered) fold.add(event);
+  for (const event of isMixed ? ordered : withLostCrashes(events)) fold.add(event);
   if (unreported !== undefined) fold.addCrash(unreported.at, null, unreported.text);
   return fold.drafts.map(accountOf);
+}
+
+const SIGNS_OF_LIFE: readonly EventName[] = [
+  'activated',
+  'copies-counted',
+  'in-sync',
+  'check-started',
+];
+/** After one of these, the next activation is no surprise. */
+const ENDS_OF_SERVICE: readonly EventName[] = [
+  'deactivated',
+  'handed-over',
+  'stepped-down',
+  'cut-off',
+  'rejoined',
+];
+
+/** The import of a failback replaces the record that shows a crash, so only the events still show it. */
+function withLostCrashes(events: readonly EngineEvent[]): EngineEvent[] {
+  const starts = events.flatMap(({ event }, index) => (event === 'activated' ? index : []));
+  const lost = new Map<EngineEvent, EngineEvent>();
+  for (const [nth, index] of starts.entries()) {
+    const activation = events[index] as EngineEvent;
+    const before = events.slice(starts[nth - 1] ?? index, index);
+    // Other events may be those of a command, or the first ones of the next daemon.
+    const last = before.findLast(({ event }) => SIGNS_OF_LIFE.includes(event));
+    const { copyBytes, comparedLegs } = activation.fields;
+    if (last === undefined || !copyBytes || comparedLegs !== 0) continue;
+    // Older events are thinned out, so the end of their session may be missing.
+    if (activation.number - (before[0]?.number ?? 0) !== before.length) continue;
+    // `status --alert` records a crash before the next activation, and a daemon after its own.
+    const around = events.slice(index - before.length, starts[nth + 1]);
+    const isTold = ({ event, at, fields }: EngineEvent): boolean =>
+      event === 'crashed' &&
+      (at >= activation.at || elapsed(before[0]?.at, textIn(fields, 'lastAliveAt')) > -1000);
+    if (around.some(isTold)) continue;
+    if (before.some(({ event }) => ENDS_OF_SERVICE.includes(event))) continue;
+    // Just after that event, whose own incident may have ended long before the crash.
+    const fields = { lastAliveAt: new Date(Date.parse(last.at) + 1).toJSON() };
+    const text = 'the previous daemon was not deactivated';
+    lost.set(activation, { ...activation, event: 'crashed', text, fields });
+  }
+  return events.flatMap((event) => [event, lost.get(event) ?? []].flat());
 }
 
 class Fold {
@@ -63,6 +100,8 @@ class Fold {
     const { fields } = event;
     if (event.event === 'activated') {
       this.#noteActivation(event);
+    } else if (event.event === 'deactivated') {
+      this.#endLoneLeg(event.at);
     } else if (event.event === 'copies-counted') {
       for (const draft of this.drafts.filter(isOpen)) noteCount(draft, event);
     } else if (event.event === 'recovery-started') {
@@ -89,6 +128,24 @@ class Fold {
   #noteActivation(event: EngineEvent): void {
     this.#activation = 'copyBytes' in event.fields ? event : null;
     for (const draft of this.#withOpen('crash')) this.#noteMarks(draft);
+    const { at, fields } = event;
+    if (textIn(fields, 'loneLeg') !== 'yes') this.#endLoneLeg(at);
+    else if (!this.drafts.some(({ causes }) => causes.filter(lasts).some(isLoneLeg))) {
+      const draft = this.#draftAt(at, 'leg');
+      const text = 'the mirror was started with only one of its legs, as in a failover';
+      draft.causes.push({ kind: 'leg', at, foundAt: at, endedAt: null, path: null, text });
+      draft.counts.push({ at, copies: 1 });
+    }
+  }
+
+  /** The failback takes place on another machine, so this one knows only for how long it has served. */
+  #endLoneLeg(at: string): void {
+    for (const { causes, counts } of this.drafts) {
+      const cause = causes.filter(lasts).find(isLoneLeg);
+      if (cause === undefined) continue;
+      cause.endedAt = at;
+      counts.push({ at, copies: null });
+    }
   }
 
   #noteCause(event: EngineEvent): void {
@@ -145,7 +202,13 @@ class Fold {
     const bytes = numberIn(fields, 'copyBytes');
     if (bytes === null) return;
     draft.markedBytes = Math.max(draft.markedBytes ?? 0, bytes);
-    draft.comparedLegs ??= numberIn(fields, 'comparedLegs');
+    const comparedLegs = numberIn(fields, 'comparedLegs');
+    draft.comparedLegs ??= comparedLegs;
+    // Only one leg has all writes. Another machine may have served it alone at any time since the crash.
+    const since = draft.causes.findLast(({ kind }) => kind === 'crash');
+    const at = since?.at ?? since?.foundAt;
+    if (bytes > 0 && (comparedLegs ?? 2) < 2 && draft.counts.length === 0 && at)
+      draft.counts.push({ at, copies: null });
   }
 
   #noteResync(regions: number | null): void {
@@ -162,7 +225,16 @@ class Fold {
     if (draft === undefined || found === null) return;
     const told = joinRanges(draft.differences.flatMap(({ ranges }) => ranges));
     const ranges = withoutBytes(found.ranges, told);
-    const bytes = found.bytes - bytesIn(found.ranges) + bytesIn(ranges);
+    // The bytes that it only counts may be those of earlier events.
+    const toldBytes = withoutExplained(joinSavedHeals(draft.differences)).reduce(
+      (sum, one) => sum + one.bytes,
+      0,
+    );
+    const unlisted = found.bytes - bytesIn(found.ranges);
+    const bytes = Math.max(
+      bytesIn(ranges),
+      Math.min(found.bytes - toldBytes, unlisted + bytesIn(ranges)),
+    );
     if (bytes > 0) addDifference(draft, { ...found, ranges, bytes });
   }
 
@@ -194,6 +266,7 @@ class Fold {
 }
 
 const lasts = ({ endedAt }: Cause): boolean => endedAt === null;
+const isLoneLeg = ({ kind, path }: Cause): boolean => kind === 'leg' && path === null;
 const isOpen = ({ causes }: Draft): boolean => causes.some(lasts);
 
 /** NaN if a time is not known, so that each comparison is false. */
@@ -212,6 +285,7 @@ function noteCount(draft: Draft, { at, fields }: EngineEvent): void {
   const isNewLoss = copies === 1 && !(elapsed(draft.counts.at(-1)?.at, loss) < 0);
   draft.counts.push({ at: isNewLoss && loss !== null ? loss : at, copies });
   for (const cause of draft.causes.filter(lasts)) {
+    if (isLoneLeg(cause) && (copies ?? 0) < 2) continue;
     if (textIn(fields, END_OF_CAUSE[cause.kind]) === 'yes') cause.endedAt = at;
   }
   if (textIn(fields, END_OF_CAUSE.damage) !== 'yes') return;
@@ -253,19 +327,24 @@ function withoutExplained(differences: readonly Difference[]): Difference[] {
 
 /** Healing saves a block first, so two events name the same bytes. */
 function joinSavedHeals(differences: readonly Difference[]): Difference[] {
-  const bytesOf = (all: readonly Difference[], path: string | null): ByteRanges =>
-    joinRanges(all.flatMap((one) => (one.path === path ? one.ranges : [])));
-  const healed = differences.filter(({ outcome }) => outcome === 'healed');
-  const saved = differences.filter(
-    ({ outcome, path, ranges }) =>
-      outcome === 'replaced' && withoutBytes(ranges, bytesOf(healed, path)).length === 0,
-  );
+  const isHealed = ({ outcome }: Difference): boolean => outcome === 'healed';
+  const isSaveOf = (healed: Difference, { outcome, path, ranges, why }: Difference): boolean =>
+    outcome === 'replaced' &&
+    path === healed.path &&
+    (withoutBytes(ranges, healed.ranges).length === 0 || (healed.hasMore && why === 'checksum'));
   return differences.flatMap((one): Difference[] => {
-    if (saved.includes(one)) return [{ ...one, outcome: 'healed' }];
-    if (!healed.includes(one)) return [one];
-    const ranges = withoutBytes(one.ranges, bytesOf(saved, one.path));
-    const bytes = one.bytes - bytesIn(one.ranges) + bytesIn(ranges);
-    return bytes === 0 ? [] : [{ ...one, ranges, bytes }];
+    if (!isHealed(one))
+      return differences.some((other) => isHealed(other) && isSaveOf(other, one)) ? [] : [one];
+    const [first, ...later] = differences.filter((other) => isSaveOf(one, other));
+    if (first === undefined) return [one];
+    // The last event of a save is sent late, so the first archive stands for what no other one has.
+    const others = later.map((save): Difference => ({ ...save, outcome: 'healed' }));
+    const elsewhere = joinRanges(later.flatMap((save) => save.ranges));
+    const ranges = joinRanges([...first.ranges, ...withoutBytes(one.ranges, elsewhere)]);
+    const rest = later.reduce((left, save) => left - save.bytes, one.bytes);
+    const bytes = Math.max(rest, first.bytes, bytesIn(ranges));
+    const hasMore = bytes > bytesIn(ranges);
+    return [{ ...first, outcome: 'healed', ranges, bytes, hasMore }, ...others];
   });
 }
 

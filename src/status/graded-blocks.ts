@@ -4,7 +4,7 @@ import { type Attention, type CommandWords, command, type Step, step } from '../
 import { type ByteRanges, overlaps } from '../core/byte-ranges.ts';
 import { formatCount } from '../core/sizes.ts';
 import { type Grade, gradedBytes } from '../schema/damage-record.ts';
-import { formatOwner, type OwnedBytes } from '../schema/owner.ts';
+import { formatOwner, listOwners, type OwnedBytes } from '../schema/owner.ts';
 import type { ProblemId } from '../schema/status/diagnosis.ts';
 import { formatByteRanges } from './bytes-problem.ts';
 import type { Observation } from './observation.ts';
@@ -21,7 +21,7 @@ export const gradedIn = ({ damage }: Observation, grade: Grade): ByteRanges =>
 /** The partitions and files that have some of `ranges`, each once. */
 export function namesOfOwners(ranges: ByteRanges, found: readonly OwnedBytes[]): string[] {
   const owners = found.filter((one) => overlaps(ranges, one)).flatMap((one) => one.owners);
-  return [...new Set(owners.map(formatOwner))].filter((name) => name !== '');
+  return listOwners(owners);
 }
 
 /** `8 KiB at bytes 0-8191 (/a.jpg; /b.jpg)` */
@@ -33,8 +33,18 @@ function formatPlace(ranges: ByteRanges, found: readonly OwnedBytes[]): string {
   return formatByteRanges(ranges) + files;
 }
 
-export const formatInterrupted = (ranges: ByteRanges, found: readonly OwnedBytes[] = []): string =>
-  `a crash interrupted writes to ${formatPlace(ranges, found)}, as is usual in a power cut`;
+/** The files that have some of `found`. */
+export const countFiles = (found: readonly OwnedBytes[]): number =>
+  new Set(
+    found.flatMap(({ owners }) => owners.filter(({ kind }) => kind === 'file').map(formatOwner)),
+  ).size;
+
+export function formatInterrupted(ranges: ByteRanges, found: readonly OwnedBytes[] = []): string {
+  const text = `a crash interrupted writes to ${formatPlace(ranges, found)}, as is usual in a power cut`;
+  const files = countFiles(found);
+  if (files === 0) return text;
+  return `${text}; verify ${files === 1 ? 'that file' : 'those files'}, because a database page may be torn`;
+}
 
 export const formatUnverified = (ranges: ByteRanges, found: readonly OwnedBytes[] = []): string =>
   `unverified: ${formatPlace(ranges, found)}, which is either the last write before a crash or corruption`;

@@ -69,3 +69,39 @@ test('new damage does not reopen the account of a leg that was replaced', () => 
   ];
   expect(foldAccounts(events)).toMatchObject([{ endedAt: at(3) }, { endedAt: null }]);
 });
+
+const FAILBACK = [
+  event(0, 'activated', STARTED),
+  event(9, 'activated', { copyBytes: 4096, comparedLegs: 0 }),
+  event(10, 'copies-counted', WELL),
+].map((one, index) => ({ ...one, number: index + 1 }));
+
+test('after a failback, the copies are not known for the time since the crash', () => {
+  const events = FAILBACK.toSpliced(2, 0, event(9, 'crashed', { lastAliveAt: at(5) }));
+  expect(foldAccounts(events)).toMatchObject([{ endedAt: at(10), uncountedMs: 5 * 60_000 }]);
+});
+
+test('a crash has an account although the import of a failback has replaced its record', () => {
+  expect(foldAccounts(FAILBACK)).toMatchObject([
+    { causes: [{ kind: 'crash', foundAt: at(9) }], endedAt: at(10) },
+  ]);
+});
+
+test('the machine that has served one leg alone knows for how long', () => {
+  const events = [
+    event(1, 'activated', { copyBytes: 0, loneLeg: 'yes' }),
+    event(2, 'copies-counted', { ...WELL, copies: 1 }),
+    event(5, 'deactivated'),
+  ];
+  expect(foldAccounts(events)).toMatchObject([{ endedAt: at(5), oneCopyMs: 4 * 60_000 }]);
+});
+
+test('bytes that several events count without listing them are counted once', () => {
+  const found = { path: '/b', why: 'checksum', ranges: '0+4096', bytes: 5 * 4096 };
+  const events = [
+    event(0, 'version-saved', { ...found, file: '/m.tar' }),
+    event(0, 'checksum-error', { ...found, ranges: '0+4096,8192+4096', repaired: 'yes' }),
+    event(1, 'check-finished', { ranges: '0+4096', bytes: 5 * 4096 }),
+  ];
+  expect(foldAccounts(events)[0].differences).toMatchObject([{ bytes: 5 * 4096 }]);
+});

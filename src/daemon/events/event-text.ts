@@ -291,11 +291,20 @@ export function startNotices(
   exports: readonly string[],
   missing: ReadonlyMap<number, MirrorError>,
   legs: MirrorDefinition['legs'],
+  hasLoneLeg = false,
 ): Notice[] {
   const { session, copyRegions, reason, copyBytes } = plan;
   const { regionBytes } = plan.geometry;
   const comparedLegs = countComparedLegs(plan);
-  const fields = { session, copyRegions, reason, copyBytes, regionBytes, comparedLegs };
+  const fields = {
+    session,
+    copyRegions,
+    reason,
+    copyBytes,
+    regionBytes,
+    comparedLegs,
+    ...(hasLoneLeg && { loneLeg: 'yes' }),
+  };
   const activated = notice('activated', 'good', `activated: serving ${exports.join(' ')}`, fields);
   const degraded = [...missing].map(([leg, { message }]) =>
     notice('degraded', 'bad', `degraded: ${message}`, { leg, path: legs[leg]?.path ?? '' }),

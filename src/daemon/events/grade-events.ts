@@ -17,7 +17,12 @@ import { GRADES, type Grade } from '../../schema/damage-record.ts';
 import { encodeRanges } from '../../schema/event.ts';
 import type { OwnedBytes } from '../../schema/owner.ts';
 import { countBlocks } from '../../status/damage-problem.ts';
-import { actionToAccept, formatInterrupted, formatUnverified } from '../../status/graded-blocks.ts';
+import {
+  actionToAccept,
+  countFiles,
+  formatInterrupted,
+  formatUnverified,
+} from '../../status/graded-blocks.ts';
 import { type Notice, notice } from './event-text.ts';
 
 const SEARCH_EVERY_MS = 10_000;
@@ -103,6 +108,9 @@ export class GradeEvents {
       blocks: countBlocks(ranges),
       ranges: encodeRanges(ranges),
     };
+    const files = countFiles(graded.owners);
+    // Its text replaces that of the last event in the status, so it names the earlier files, too.
+    const all = files > 0 ? withBytes(ranges, graded.owners) : ranges;
     const action = formatStep(actionToAccept(this.#mirror));
     this.#report(
       grade === 'unverified'
@@ -110,7 +118,12 @@ export class GradeEvents {
             ...fields,
             action,
           })
-        : notice('blocks-interrupted', 'plain', formatInterrupted(ranges, graded.owners), fields),
+        : notice(
+            'blocks-interrupted',
+            files > 0 ? 'warning' : 'plain',
+            formatInterrupted(all, graded.owners),
+            { ...fields, ...(files > 0 && { files }) },
+          ),
     );
   }
 }

@@ -64,6 +64,9 @@ export class Incidents {
     const { path, spare = path, risk, subject, misread } = fields;
     if (event === 'check-finished' && misread) this.#addMisread(Number(misread), at);
     if (event === 'version-saved') this.#addSaved(fields, at, text);
+    // The alert of the crash itself was sent before the resync found these files.
+    if (event === 'blocks-interrupted' && 'files' in fields)
+      this.#add({ kind: 'crash', path: 'interrupted', count: 1, at, text });
     const place = risk === undefined ? spare : `${risk} ${subject}`.trim();
     const kind = kindOf(event, fields);
     // A read-only activation cannot record that it has reported a crash. The next other one does.

@@ -49,3 +49,13 @@ test('the account names a healed block once, with its saved version', () => {
     },
   ]);
 });
+
+test('interrupted blocks are an incident of their own, and so an alert, if they belong to a file', () => {
+  const interrupted = (fields: object) => incidentsAfterHeal(eventOf('blocks-interrupted', fields));
+  expect(interrupted({})).toMatchObject([{ kind: 'checksums' }]);
+  expect(interrupted({ files: 1 }).at(-1)).toMatchObject({
+    kind: 'crash',
+    text: 'blocks-interrupted',
+    alertedCount: 0,
+  });
+});
