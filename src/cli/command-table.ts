@@ -58,6 +58,7 @@ export const COMMANDS: readonly CommandEntry[] = [
     entry('tui', 'Open the dashboard', () => import('./commands/tui.ts')),
     entry('top', 'Show charts of a mirror', () => import('./commands/top.ts')),
     entry('events', 'Show the event log of a mirror', () => import('./commands/events.ts')),
+    entry('report', 'Write an incident or bug report', () => import('./commands/report.ts')),
     entry(
       'acknowledge',
       'Remove the incidents from the status',

@@ -38,6 +38,14 @@ const PASSING = {
   'a killed daemon loses no write': 'local; write 0+4k; kill-daemon; wait; audit',
   'a named leg wins': 'local; unplug b; commit 0+4k; stop; plug b; name a source; audit',
   'a failover and a failback': 'remote; power-cut host1; failover; commit 0+4k; failback; audit',
+  ...Object.fromEntries(
+    ['local', 'local3', 'remote'].map((layout) => [
+      `the report has the planted blocks and the crash: ${layout}`,
+      `${layout}; sleep 20; corrupt a 4k+512; corrupt a 32k+8k; check; sleep 30; commit 0+4k; kill-daemon; sleep 20; report; wait; report`,
+    ]),
+  ),
+  'the report has the time with one copy after a failover':
+    'remote; commit 0+4k; power-cut host1; failover; commit 0+4k; sleep 240; failback; mend; sleep 10; report',
   'a rollback': 'local; backup; commit 0+4k; backup; commit 4k+4k; rollback; audit',
 };
 

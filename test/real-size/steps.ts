@@ -77,6 +77,7 @@ const OBSERVING: Step[] = [
       expect(bytes).toEqual([m.lastRegion * m.regionBytes, m.size]);
     },
   ],
+  ['report', async (m) => expect((await m.json('report m')).mirror.sizeBytes).toBe(m.size)],
   ['tui', (m) => expectScreen(m, 'tui', `${(m.lastRegion + 1).toLocaleString('en-US')} regions`)],
   ['top', (m) => expectScreen(m, 'top', 'In sync')],
   [

@@ -475,6 +475,10 @@ const OBSERVING = [
   scenario('why', async (scene) => {
     expect((await scene.do('why m 3')).stdout).toContain('region 3');
   }),
+  scenario('report', async (scene) => {
+    const { subject, source } = await scene.json('report m');
+    expect([subject, source]).toEqual(['m', 'mirror']);
+  }),
   scenario('events', async (scene) => {
     expect((await scene.do('events m')).stdout).toContain('activated');
   }),

@@ -56,6 +56,10 @@ export const KEY_TABLES: readonly KeyTable[] = [
         '`incidents` has [an account](forensics.md#what-happened) each, with `beganAt`, `endedAt`, `causes`, `oneCopyMs`, `oneCopySince`, `markedBytes` and `differences`; these have `path` (the leg), `ranges`, `outcome`, `kept`, `why`, `saved` and `owners`',
       ],
       [
+        '`report`',
+        '`source` is `mirror`, `copied-state` or `log`; `atRisk`, `differing` and `doubtful` have `bytes`, `ranges` and `owners`, or are `null` if unknown; `incidents` as above; `notes` says what is missing',
+      ],
+      [
         '`events --test`',
         '`hooks[].failure` is `null` if the hook exited with 0, and sendmail rejects no address',
       ],
@@ -178,9 +182,10 @@ export const KEY_TABLES: readonly KeyTable[] = [
         '`partition`, `partitionName`',
         'its number, and its name in a GPT; `null` outside partitions',
       ],
+      ['`volume`', '`VG/LV`; absent outside logical volumes'],
       [
         '`content`',
-        'what the partition or the mirror holds, as `blkid` names it: `ext4`, `crypto_LUKS`, …',
+        'what the volume, the partition or the mirror holds, as `blkid` names it: `ext4`, `crypto_LUKS`, …',
       ],
       [
         '`kind`',

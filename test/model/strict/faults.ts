@@ -19,7 +19,10 @@ export class Faults {
   #serial = -1;
   /** By block: what it held at rest before its last write, and when that write began. */
   readonly #previous = new Map<number, { data: Buffer; atMs: number }>();
-  readonly #crashTimesMs: number[] = [];
+  readonly crashTimesMs: number[] = [];
+  readonly plants: { disk: string; ranges: Range[]; atMs: number }[] = [];
+  /** For how long another machine has served one leg alone. */
+  aloneMs = 0;
   #hasCrashedSinceStop = false;
 
   constructor(site: StrictSite, atlas: Atlas, oracle: Oracle) {
@@ -62,7 +65,7 @@ export class Faults {
     const [block] = blocksOf([range]);
     const previous = this.#previous.get(block);
     if (previous === undefined || !this.#mayDamageSilently(disk, rangeOf(block))) return;
-    const untilMs = this.#crashTimesMs.find((atMs) => atMs >= previous.atMs) ?? this.#site.nowMs;
+    const untilMs = this.crashTimesMs.find((atMs) => atMs >= previous.atMs) ?? this.#site.nowMs;
     if (disk.isServed && untilMs - previous.atMs < SERVER_JOURNAL_MS) return;
     this.#plant(disk, rangeOf(block), previous.data, 'lost write');
   }
@@ -92,6 +95,7 @@ export class Faults {
   #plant(disk: Disk, range: Range, data: Buffer, plant: Plant): void {
     this.#site.transcript?.push(`    planted on ${disk.name}: ${plant}`);
     this.#site.contentOf(disk).set(data, range.offset);
+    this.plants.push({ disk: disk.name, ranges: [range], atMs: this.#site.nowMs });
     this.#oracle.planted(disk.name, range, plant);
     // Without space to save the bad version, or without a running mirror, healing waits for the owner.
     if (this.#site.servingHost === null || !this.#atlas.isUntroubled)
@@ -189,7 +193,7 @@ export class Faults {
   #crashed(lost: { daemon: boolean; caches: LostCaches }, behind: readonly Disk[]): void {
     const atlas = this.#atlas;
     this.#site.transcript?.push('    done');
-    this.#crashTimesMs.push(this.#site.nowMs);
+    this.crashTimesMs.push(this.#site.nowMs);
     this.#hasCrashedSinceStop = true;
     // With a log in etcd, only the servers have checksums.
     this.#oracle.crashed({ ...lost, journal: this.#site.isShared ? 'newest' : 'none' });

@@ -25,6 +25,7 @@ export type Check =
   | 'refused'
   | 'no owner'
   | 'service'
+  | 'report'
   | 'bug';
 
 export class Failure extends Error {

@@ -5,6 +5,7 @@ import type { Machine } from '../machine/machine.ts';
 import type { Disk } from '../several-machines/site.ts';
 import { parseRange, Violation } from '../steps.ts';
 import type { Event } from './atlas.ts';
+import { checkReport } from './check-report.ts';
 import { Failure } from './oracle.ts';
 import { Owner } from './owner.ts';
 import { StrictSite } from './site.ts';
@@ -24,6 +25,7 @@ export interface Ending {
 class Run {
   readonly stage: Stage;
   readonly #owner: Owner;
+  #failoverMs: number | null = null;
 
   constructor(site: StrictSite) {
     this.stage = new Stage(site);
@@ -90,8 +92,16 @@ class Run {
     wait: () => this.#waitUnattended(),
     backup: () => this.#owner.backUp(),
     rollback: () => this.#owner.rollBack(),
-    failover: () => this.#owner.failOver(),
-    failback: () => this.#owner.failBack(),
+    failover: async () => {
+      await this.#owner.failOver();
+      this.#failoverMs = this.stage.site.nowMs;
+    },
+    failback: () => {
+      const { site, faults } = this.stage;
+      faults.aloneMs += site.nowMs - (this.#failoverMs ?? site.nowMs);
+      return this.#owner.failBack();
+    },
+    report: () => checkReport(this.stage),
     advice: () => this.#owner.followAdvice(),
     mend: () => this.#owner.mend(),
     audit: () => this.#audit(),

@@ -40,6 +40,7 @@
  *   failover, failback              by hand, as docs/remote-legs.md says
  *   advice                          follows one step of `status --json`
  *   mend                            repairs the hardware, and follows the advice until the health is ok
+ *   report                          `report` must name each crash, and exactly the planted blocks
  *   audit                           mends, checks, and reads everything
  *
  * After a request, `boot` or `plug`, `| N` lets the next step begin after N changes of files.
