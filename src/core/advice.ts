@@ -82,9 +82,6 @@ export function prefixed(words: string, [first, ...others]: Advice): Advice {
   return first === undefined ? [] : [{ ...first, sentence: words + first.sentence }, ...others];
 }
 
-export const startsWith = (words: CommandWords, start: CommandWords): boolean =>
-  start.every((word, index) => words[index] === word);
-
 const formatWords = (words: readonly Word[]): string =>
   words.map((word) => (typeof word === 'string' ? quoted(word) : word.placeholder)).join(' ');
 

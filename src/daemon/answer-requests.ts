@@ -2,8 +2,9 @@
 
 import { hostname } from 'node:os';
 import { command, confirm, step } from '../core/advice.ts';
-import { type ByteRanges, commonBytes } from '../core/byte-ranges.ts';
+import { type ByteRanges, commonBytes, joinRanges } from '../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
+import { restartWith } from '../core/operation.ts';
 import { byteCount } from '../core/units.ts';
 import { findLegIndex } from '../engine/changes/change-rules.ts';
 import { lineAfterRollback } from '../engine/changes/last-backup.ts';
@@ -16,8 +17,8 @@ import type { Throttle } from '../schema/throttle.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { knowingOnly } from '../status/admit.ts';
 import { refuseAcceptance } from '../status/bytes-problem.ts';
-import { areAllDeleted, restartWith } from '../status/leg-problem.ts';
-import { staleBytesOn } from '../status/stale-bytes.ts';
+import { areAllDeleted } from '../status/leg-problem.ts';
+import { staleBytesOn, unlikelyBytesOn } from '../status/stale-bytes.ts';
 import type { ActiveStore } from './active-store.ts';
 import { answerSettings } from './apply-settings.ts';
 import { describeDeactivationLoss } from './attach/attached-use.ts';
@@ -276,7 +277,9 @@ export class RequestHandler {
     const engine = await this.#worker.run({ command: 'snapshot' });
     const place = { path: request.leg.path, offsetBytes: byteCount(request.leg.offsetBytes) };
     const leg = findLegIndex(this.#activeStore.table.definition, place);
-    const ranges = commonBytes(staleBytesOn({ engine, store }, leg), request.ranges);
+    const seen = { engine, store };
+    const offered = joinRanges([...staleBytesOn(seen, leg), ...unlikelyBytesOn(seen, leg)]);
+    const ranges = commonBytes(offered, request.ranges);
     if (!request.dryRun)
       await this.#worker.run({
         command: 'decideBytes',
@@ -349,7 +352,7 @@ export class RequestHandler {
   #refuseIfReadOnly(): void {
     if (!this.#activeStore.isReadOnly) return;
     const { name } = this.#activeStore.table.definition;
-    const hint = [step('', ...restartWith(name, ['--read-write']))];
+    const hint = [step('', ...restartWith(name, { readWrite: true }))];
     throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, {}, hint);
   }
 

@@ -9,8 +9,9 @@
  * Of two paths to one leg, the second is missing. A leg that the administrator took offline is not opened.
  */
 
-import { command, step } from '../core/advice.ts';
+import { step } from '../core/advice.ts';
 import { aboutLeg, expected, MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
 import { byteCount } from '../core/units.ts';
 import { logImageBytes } from '../engine/log/disk-format.ts';
@@ -69,7 +70,7 @@ export function findOfflineLegs({ name, legs }: MirrorDefinition): Map<number, M
   const errors = legs.flatMap(({ path, offline }, leg): [number, MirrorError][] => {
     if (offline === undefined) return [];
     const message = aboutLeg(path, describeOffline(offline.since));
-    const hint = [step('', command`mirrorctl leg clear ${name} ${leg}`)];
+    const hint = [step('', commandTo.clear(name, String(leg)))];
     return [[leg, new MirrorError('LEG_OFFLINE', message, { leg, path }, hint)]];
   });
   return new Map(errors);

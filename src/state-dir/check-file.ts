@@ -1,8 +1,9 @@
 /** Reads and writes the report of the last check, and with it the mismatches, in a mirror's record. */
 
-import { command, step } from '../core/advice.ts';
+import { step } from '../core/advice.ts';
 import { type ByteRanges, between, commonBytes, joinRanges } from '../core/byte-ranges.ts';
 import { attempt, MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import { checkAfterChange } from '../schema/check-after-change.ts';
 import { type CheckReport, rangesOfRuns } from '../schema/check-report.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
@@ -20,7 +21,7 @@ export interface CheckFile {
 
 /** With the legs of `definition`, whose disks may have other names than the stored ones. */
 export function readCheckFile(paths: StatePaths, definition: MirrorDefinition): CheckFile {
-  const hint = [step('to compare the legs again: ', command`mirrorctl check ${definition.name}`)];
+  const hint = [step('to compare the legs again: ', commandTo.check(definition.name))];
   const stored = readRecord(paths, definition);
   const read = attempt(() => withRepairHint(hint, stored.check));
   if (read.ok) {

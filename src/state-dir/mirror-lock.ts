@@ -26,9 +26,10 @@ import {
   writeSync,
 } from 'node:fs';
 import os from 'node:os';
-import { command, step } from '../core/advice.ts';
+import { step } from '../core/advice.ts';
 import { attempt, MirrorError, tryOrNull } from '../core/errors.ts';
 import { invariant } from '../core/invariant.ts';
+import { commandTo } from '../core/operation.ts';
 import { readSysfs, statOf } from '../io/identity/device-identity.ts';
 import { namesIn } from '../io/open/device-holders.ts';
 import { checkLocking, isLockedElsewhere, lockFile } from '../io/open/file-locks.ts';
@@ -268,7 +269,7 @@ function lockedElsewhere(name: string, holder: Holder | null, wanted: LockPurpos
     const hint = 'try again when the device has answered';
     return new MirrorError('MIRROR_ACTIVE', message, facts, hint);
   }
-  const hint = [step('to stop it: ', command`mirrorctl deactivate ${name}`)];
+  const hint = [step('to stop it: ', commandTo.deactivate(name))];
   return new MirrorError('MIRROR_ACTIVE', `${name} is active in ${by}`, facts, hint);
 }
 

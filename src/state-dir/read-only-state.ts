@@ -1,8 +1,9 @@
 /** A state directory whose file system has turned read-only, as Linux makes it after an error of its disk. */
 
 import { closeSync, constants, openSync } from 'node:fs';
-import { command, type Step, step } from '../core/advice.ts';
+import { type Step, step } from '../core/advice.ts';
 import { attempt, MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import { isOfReadOnlyDisk, writing } from './file-errors.ts';
 import { filePath, type StatePaths } from './paths.ts';
@@ -23,6 +24,6 @@ export function readOnlyStateError({ stateDir }: StatePaths, mirror: string): Mi
   const message = `the state directory ${stateDir} is on a read-only file system`;
   return new MirrorError('STATE_WRITE_FAILED', message, { path: stateDir, errno: 'EROFS' }, [
     stepToMendStateDisk(stateDir),
-    step('to rescue the data: ', command`mirrorctl activate ${mirror} --read-only --detach`),
+    step('to rescue the data: ', commandTo.activate(mirror, { readOnly: true })),
   ]);
 }

@@ -5,16 +5,9 @@
 
 import { lstatSync, readdirSync } from 'node:fs';
 import path from 'node:path';
-import {
-  type Advice,
-  type CommandWords,
-  command,
-  formatAdvice,
-  type Step,
-  startsWith,
-  step,
-} from '../core/advice.ts';
+import { type Advice, type CommandWords, command, type Step, step } from '../core/advice.ts';
 import { tryOrNull } from '../core/errors.ts';
+import { commandOf, commandTo, type Options, operationOf } from '../core/operation.ts';
 import { readSysfs } from '../io/identity/device-identity.ts';
 import { readDefinition } from './definition-file.ts';
 import { findDaemon } from './mirror-lock.ts';
@@ -61,15 +54,6 @@ export function servicesIn(paths: StatePaths): ServiceOf {
   };
 }
 
-/** The options of `activate` whose effect lasts beyond the activation. */
-const LASTING: CommandWords = ['--source', '--yes', '--read-write', '--accept-log', '--init-log'];
-
-/** Advice has this option, right after the name, only if the setting `degraded` forbids the start. */
-export const WITHOUT_LEG: CommandWords = command`--degraded auto`;
-
-const withoutDegraded = (options: CommandWords): CommandWords =>
-  startsWith(options, WITHOUT_LEG) ? options.slice(WITHOUT_LEG.length) : options;
-
 /**
  * The commands that start the service as if `activate` had `options`. Without any, they let `activate`
  * ask its question, which a service cannot.
@@ -77,83 +61,55 @@ const withoutDegraded = (options: CommandWords): CommandWords =>
 export function startWith(
   name: string,
   unit: string,
-  options: CommandWords,
+  options: Options = {},
   degraded = 'wait',
 ): CommandWords[] {
-  const once = [
-    command`mirrorctl activate ${name} ${options} --detach`,
-    command`mirrorctl deactivate ${name} --yes`,
-  ];
+  const once = [commandTo.activate(name, options), commandTo.deactivate(name, { yes: true })];
   const start = command`systemctl start ${unit}`;
-  const isAlone = startsWith(options, WITHOUT_LEG);
+  // The service may be trying again each second.
+  const stop = command`systemctl stop ${unit}`;
+  if (options.degraded === undefined) return [stop, ...once, start];
   // The daemon reads this setting only when it starts.
-  const startAlone = [
-    command`mirrorctl set ${name} degraded=auto`,
-    start,
-    command`mirrorctl set ${name} ${`degraded=${degraded}`}`,
-  ];
-  return [
-    // The service may be trying again each second.
-    command`systemctl stop ${unit}`,
-    ...(isAlone && options.length === WITHOUT_LEG.length ? [] : once),
-    ...(isAlone ? startAlone : [start]),
-  ];
+  const alone = [setDegraded(name, 'auto'), start, setDegraded(name, degraded)];
+  return [stop, ...(hasLastingOption(options) ? once : []), ...alone];
 }
+
+const setDegraded = (mirror: string, value: string): CommandWords =>
+  commandOf({ verb: 'set', mirror, args: [`degraded=${value}`] });
+
+/** The effect of these options lasts beyond the activation. */
+const hasLastingOption = ({ source, yes, readWrite, acceptLog, initLog }: Options): boolean =>
+  Boolean(source ?? yes ?? readWrite ?? acceptLog ?? initLog);
 
 /** Returns `way` itself if it has no activation that the service can take over. */
-function throughService(way: Step, serviceOf: ServiceOf): Step {
-  const { sentence, commands } = way;
-  const at = commands.findIndex((one) => startsWith(one, command`mirrorctl activate`));
-  const [, , name, ...given] = commands[at] ?? [];
-  if (typeof name !== 'string' || commands.some(([program]) => program === 'systemctl')) return way;
-  const options = given.filter((word) => word !== '--detach');
-  const lasts = withoutDegraded(options).every(
-    (word, index, words) => LASTING.includes(word) || words[index - 1] === '--source',
-  );
-  const service = lasts ? serviceOf(name) : null;
-  if (service === null) return way;
+function throughService(way: Step, serviceOf: ServiceOf): Step[] {
+  const { sentence, commands, returnsToBackup } = way;
+  const operations = commands.map(operationOf);
+  const at = operations.findIndex((one) => one?.verb === 'activate');
+  const activation = operations[at];
+  if (!activation || activation.readOnly || activation.dryRun) return [way];
+  const { verb: _, mirror, ...options } = activation;
+  const isDone = commands.some(([program]) => program === 'systemctl');
+  const service = isDone ? null : serviceOf(mirror);
+  if (service === null) return [way];
   const { unit, isBypassed, degraded } = service;
-  const isRestart = startsWith(commands[at - 1] ?? [], command`mirrorctl deactivate`);
+  const isRestart = operations[at - 1]?.verb === 'deactivate';
   const before = commands.slice(0, isRestart && !isBypassed ? at - 1 : at);
   const start =
-    options.length === 0
-      ? [command`systemctl ${isRestart ? 'restart' : 'start'} ${unit}`]
-      : startWith(name, unit, options, degraded);
-  return {
-    ...step(sentence, ...before, ...start, ...commands.slice(at + 1)),
-    returnsToBackup: way.returnsToBackup,
-  };
-}
-
-/** A chain of commands ends at its first failure, which must not leave the mirror with `degraded=auto`. */
-function stepsThroughService(way: Step, serviceOf: ServiceOf): Step[] {
-  const reworded = throughService(way, serviceOf);
-  const reset = reworded.commands.find(
-    (words) => words.includes('degraded=no') || words.includes('degraded=wait'),
-  );
-  if (reworded === way || reset === undefined) return [reworded];
-  return [reworded, step('if that has failed or was interrupted, protect the next boot: ', reset)];
+    hasLastingOption(options) || options.degraded
+      ? startWith(mirror, unit, options, degraded)
+      : [command`systemctl ${isRestart ? 'restart' : 'start'} ${unit}`];
+  const steps = [
+    { ...step(sentence, ...before, ...start, ...commands.slice(at + 1)), returnsToBackup },
+  ];
+  if (options.degraded === undefined) return steps;
+  // A chain of commands ends at its first failure, which must not leave the mirror with `degraded=auto`.
+  const protect = 'if that has failed or was interrupted, protect the next boot: ';
+  return [...steps, step(protect, setDegraded(mirror, degraded))];
 }
 
 /** Returns `advice` itself if nothing changes. */
 export function withServiceCommands(advice: Advice, serviceOf: ServiceOf): Advice {
-  const reworded = advice.flatMap((way) => {
-    if (advice.length > 1 || way.commands.length > 0) return stepsThroughService(way, serviceOf);
-    const sentence = withActivationsAs(way.sentence, (commands) =>
-      formatAdvice(stepsThroughService(step('', ...commands), serviceOf)),
-    );
-    return sentence === way.sentence ? way : { ...way, sentence };
-  });
+  const reworded = advice.flatMap((way) => throughService(way, serviceOf));
   return reworded.every((way, index) => way === advice[index]) ? advice : reworded;
-}
-
-/** Not one that follows `systemctl stop`. None of its words is quoted. */
-const ACTIVATION =
-  /(?<!systemctl stop \S{1,80} && )(?:mirrorctl deactivate [\w.-]+ && )?mirrorctl activate(?: [\w.-]+)+(?= && |[;,]|$)/g;
-
-/** For advice that a daemon has sent as text. `format` gets the words of each command. */
-function withActivationsAs(text: string, format: (commands: string[][]) => string): string {
-  return text.replaceAll(ACTIVATION, (found) =>
-    format(found.split(' && ').map((one) => one.split(' '))),
-  );
 }

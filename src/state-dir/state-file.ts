@@ -1,8 +1,9 @@
 /** Reads and writes the state in a mirror's record; schema/recorded-state.ts describes it. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { command, step } from '../core/advice.ts';
+import { step } from '../core/advice.ts';
 import { attempt, type Result, reject } from '../core/errors.ts';
+import { ANY_LEG, commandTo } from '../core/operation.ts';
 import type { PersistentState } from '../engine/effect.ts';
 import { storedDamage } from '../schema/damage-record.ts';
 import { formatPlace, type MirrorDefinition } from '../schema/definition.ts';
@@ -28,10 +29,7 @@ export function readStateFile(
     return stateFile && withLegs(stateFile, legs, findLegs(stateFile.legs, definition));
   };
   const hint = [
-    step(
-      'to copy everything from one leg: ',
-      command`mirrorctl activate ${name} --source LEG --detach`,
-    ),
+    step('to copy everything from one leg: ', commandTo.activate(name, { source: ANY_LEG })),
   ];
   const file = filePath(paths, name, 'stateFile');
   const read = attempt(() => withRepairHint(hint, () => readFrom(file, readState)));

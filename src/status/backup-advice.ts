@@ -1,6 +1,7 @@
 /** Leads from a mirror that has lost its data to its last backup. */
 
 import { type Advice, command, type Step, step } from '../core/advice.ts';
+import { ANY_LEG, commandTo } from '../core/operation.ts';
 import type { Observation } from './observation.ts';
 
 const IF_LOST = 'if the data is lost for good, ';
@@ -19,7 +20,7 @@ function stepsToBackup({ backup, definition, ...seen }: Observation): Advice {
       step(`${IF_LOST}to return to ${last}, ${how}: `, restore),
       step(
         `after that, extend the file to ${definition.sizeBytes} bytes if it is smaller, serve the leg again, then: `,
-        command`mirrorctl activate ${name} --source LEG --detach`,
+        commandTo.activate(name, { source: ANY_LEG }),
       ),
     ];
   }
@@ -28,9 +29,9 @@ function stepsToBackup({ backup, definition, ...seen }: Observation): Advice {
   return [
     step(
       `${IF_LOST}to return to ${last}: `,
-      ...(seen.active ? [command`mirrorctl deactivate ${name}`] : []),
+      ...(seen.active ? [commandTo.deactivate(name)] : []),
       command`mirrorctl backup rollback ${name} ${place} ${newLeg}`,
-      command`mirrorctl activate ${name} --detach`,
+      commandTo.activate(name),
     ),
   ];
 }

@@ -14,6 +14,7 @@ import {
   touchedUnits,
   withoutBytes,
 } from '../core/byte-ranges.ts';
+import { ANY_LEG, commandTo } from '../core/operation.ts';
 import type { LastCopies, LegCopy } from '../engine/changes/last-copy.ts';
 import { mayHave, namedBytes, wholeOf, withoutSureCopy } from '../engine/changes/last-copy.ts';
 import { type CheckReport, rangesOfRuns } from '../schema/check-report.ts';
@@ -74,7 +75,7 @@ export function formatLossOfSums(definition: MirrorDefinition, last: LastCopies)
 export const resumeIfPaused = (
   name: string,
   { paused }: { readonly paused: boolean },
-): CommandWords | null => (paused ? command`mirrorctl recovery resume ${name}` : null);
+): CommandWords | null => (paused ? commandTo.resume(name) : null);
 
 /** For an active mirror. Its status does not say where a leg is out of sync, so it counts nowhere. */
 export function damagedMirrorOf(status: MirrorStatus): DamagedMirror {
@@ -101,6 +102,7 @@ export function damagedMirrorOf(status: MirrorStatus): DamagedMirror {
         offsetBytes,
         current: outOfSyncRegions === 0 ? wholeOf(status) : NO_BYTES,
         damage: { ...NO_DAMAGE, wrong: damagedRanges, ...damage, failedBlocks },
+        // A status does not say whether a joining leg has had data before.
         isNew: false,
         isOnline: state !== 'out' && state !== 'missing',
       }),
@@ -166,7 +168,7 @@ function withRescue(name: string, { status, action }: Attention): Attention {
   const unless = `unless you have changed a leg in a rescue system, ${first.sentence}`;
   const keep = step(
     'if you have, to keep its version: ',
-    command`mirrorctl check ${name} --repair --from LEG`,
+    commandTo.check(name, { repair: true, from: ANY_LEG }),
   );
   return {
     status: `${status}; that needs your decision`,
@@ -181,13 +183,13 @@ function canRepairResumeHealing({ isHealingStopped, legs }: DamagedMirror): bool
 }
 
 export const actionToGiveUp = (name: string, leg: string): Step =>
-  step('to give that leg up: ', command`mirrorctl leg remove ${name} ${leg}`);
+  step('to give that leg up: ', commandTo.remove(name, leg));
 
 /** `isDead`: its disk has failed, so `leg clear` is refused. */
 export function bringBackOrGiveUp(name: string, leg: string, isDead = false): Step[] {
   const giveUp = actionToGiveUp(name, leg);
   if (!isDead) return [actionToBringBack(name, leg), giveUp];
-  return [giveUp, step('if its disk works again: ', command`mirrorctl leg clear ${name} ${leg}`)];
+  return [giveUp, step('if its disk works again: ', commandTo.clear(name, leg))];
 }
 
 /** No check ends a mismatch with a leg that is offline, and that leg may be the right one. */
@@ -234,7 +236,7 @@ function findWays(
     // The legs that the record does not name may differ among themselves.
     const choose = step(
       'if the legs still differ, to copy from the correct one: ',
-      command`mirrorctl check ${name} --repair --from LEG`,
+      commandTo.check(name, { repair: true, from: ANY_LEG }),
     );
     return lastRepair?.differing.length ? [repair, choose] : [repair];
   }
@@ -272,7 +274,7 @@ function thenKeepPrimary(
   }
   const regions = formatFirstRegions(wrong, mirror.regionSizeBytes);
   const keep = `to keep what ${legs[primary]?.path} has where no leg is right`;
-  const copy = command`mirrorctl check ${name} --repair --from ${wordForLeg(legs, primary)} --regions ${regions}`;
+  const copy = commandTo.check(name, { repair: true, from: wordForLeg(legs, primary), regions });
   return [...first, step(`${first.length > 0 ? 'then, ' : ''}${keep}: `, copy)];
 }
 
@@ -307,7 +309,7 @@ function actionFromSoundLeg(
   const words = sound.map((leg) => wordForLeg(legs, leg));
   const sentence = `to copy from ${words.join(' or ')}, where no damage is known: `;
   if (sound.length > 1) return step(sentence, ...actionToChooseLeg(name, regions).commands);
-  const repair = command`mirrorctl check ${name} --repair --from ${words} --regions ${regions}`;
+  const repair = commandTo.check(name, { repair: true, from: words[0], regions });
   if (sound.includes(primary) || !hasServedSums) return step(sentence, repair);
   // A mirror that several machines serve is repaired only from its primary.
   return step(sentence, command`mirrorctl leg set ${name} ${words} --primary`, repair);
@@ -317,23 +319,4 @@ function actionFromSoundLeg(
 function formatFirstRegions(ranges: ByteRanges, regionBytes: number): string {
   const [run = { offset: 0, length: 1 }] = touchedUnits(ranges, regionBytes);
   return run.length === 1 ? `${run.offset}` : `${run.offset}-${endOf(run) - 1}`;
-}
-
-function needsWrites([program, verb, ...rest]: CommandWords): boolean {
-  if (program !== 'mirrorctl') return false;
-  if (verb === 'acknowledge') return rest.includes('--unverified');
-  return verb === 'leg' || verb === 'recovery' || (verb === 'check' && rest.includes('--repair'));
-}
-
-/** A read-only mirror refuses changes and repairs, so `allow`, which allows them, takes their place. */
-export function whileReadOnly(
-  { status, action }: Attention,
-  allow: readonly CommandWords[],
-): Attention {
-  const others = action.filter(({ commands }) => !commands.some(needsWrites));
-  if (others.length === action.length) return { status, action };
-  return {
-    status,
-    action: [...others, step('to change or repair it, allow writes first: ', ...allow)],
-  };
 }

@@ -127,6 +127,12 @@ function differsOnlyInFreeSpace(seen: Observation): boolean {
   return seen.plan.ok && findIntactLegs(seen.plan.value).length === legCount;
 }
 
+/** A leg cannot take over until it has flushed what was copied to it. */
+function isResyncUnfinished({ engine, regionCount }: ActiveObservation): boolean {
+  const { inSyncRegions, online, current = online } = engine;
+  return inSyncRegions < regionCount || current.length < online.length;
+}
+
 const FINDERS: Readonly<Record<ProblemId, Finder>> = {
   'daemon-silent': inStore(({ silentDaemon }) => silentDaemon?.remoteError === null),
   'remote-daemon-silent': inStore(({ silentDaemon }) => silentDaemon?.remoteError != null),
@@ -174,9 +180,7 @@ const FINDERS: Readonly<Record<ProblemId, Finder>> = {
     'engine',
     'check',
   ),
-  'out-of-sync': inDaemon(
-    (seen) => seen.engine.inSyncRegions < seen.regionCount && !differsOnlyInFreeSpace(seen),
-  ),
+  'out-of-sync': inDaemon((seen) => isResyncUnfinished(seen) && !differsOnlyInFreeSpace(seen)),
   'log-lost': inDaemon(isLogLost),
   'file-unreadable': inStore(hasUnreadableFile),
   'bytes-lost': anywhere(({ lostRanges }) => lostRanges.length > 0, 'engine', 'plan'),

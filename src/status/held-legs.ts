@@ -1,13 +1,15 @@
 /** Finds the legs that recovery leaves alone because their version may be the right one, and advises on them. */
 
-import { type CommandWords, command, type Step, step } from '../core/advice.ts';
+import { type CommandWords, type Step, step, type Word } from '../core/advice.ts';
 import { withoutBytes } from '../core/byte-ranges.ts';
+import { commandTo } from '../core/operation.ts';
 import { legIndex } from '../core/units.ts';
 import { isHeldEverywhere, mayVerify } from '../schema/damage-record.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
 import { formatByteRanges } from './bytes-problem.ts';
 import { actionToGiveUp, type DamagedMirror } from './damage-advice.ts';
 import { commandToAccept, gradedIn, VERIFY_FILES } from './graded-blocks.ts';
+import { syncStateOf } from './mirror-view.ts';
 import type { LegProblem, Observation } from './observation.ts';
 import type { ProblemText } from './verdict/verdict-words.ts';
 
@@ -31,7 +33,7 @@ export function adviseOnHeldLeg(seen: Observation): ProblemText | null {
   if (seen.source === 'store' && (!seen.plan.ok || seen.faults.some((one) => one !== null)))
     return null;
   const { legs } = seen.damage;
-  const { inSync } = seen.source === 'daemon' ? seen.engine : seen.syncState;
+  const { inSync } = syncStateOf(seen);
   const all = findHeldLegs(seen).filter((leg) => legs[leg]?.isOnline || isLeaving(seen, leg));
   // Clearing any leg also ends the hold of the primary, so that one comes last.
   const leg = all.find((one) => !inSync.includes(legIndex(one))) ?? all[0] ?? -1;
@@ -59,7 +61,7 @@ function actionWithoutLeg(seen: Observation, leg: number, problem: LegProblem): 
   const ways = actionIfDeleted(seen, leg) ?? problem.action;
   const isAtHand = problem.usesOld || problem.kind === 'returned' || problem.kind === 'offline';
   if (isAtHand || legs[leg]?.damage.disputed) return [...ways, actionToGiveUp(name, word)];
-  const remove = command`mirrorctl leg remove ${name} ${word} --yes`;
+  const remove = commandTo.remove(name, word, { yes: true });
   return [step('if it is lost for good: ', remove), ...ways];
 }
 
@@ -73,9 +75,9 @@ function actionIfDeleted(seen: Observation, leg: number): Step[] | null {
 function chooseVersion(seen: Observation, leg: number): Step[] {
   const { name, primary } = seen.damage;
   const word = wordForLeg(seen.definition.legs, leg);
-  const clear = command`mirrorctl leg clear ${name} ${word}`;
+  const clear = commandTo.clear(name, word);
   if (leg === primary) return [step('to hold the legs that differ instead: ', clear)];
-  const look = actionToLook(seen, 'its version', [word]);
+  const look = actionToLook(seen, 'its version', word);
   if (isHeldForUnverified(seen, leg)) {
     const sentence = `${VERIFY_FILES}, then accept them and overwrite this leg: `;
     return [look, step(sentence, commandToAccept(name), clear)];
@@ -86,7 +88,7 @@ function chooseVersion(seen: Observation, leg: number): Step[] {
     step(
       'to keep its version, and give up all writes that it has missed: ',
       ...deactivation(seen),
-      command`mirrorctl activate ${name} --source ${word} --detach`,
+      commandTo.activate(name, { source: word }),
     ),
   ];
 }
@@ -97,19 +99,19 @@ function isHeldForUnverified(seen: Observation, leg: number): boolean {
 }
 
 /** With a log in etcd, no single leg can be served. */
-export function actionToLook(seen: Observation, version: string, leg: CommandWords): Step {
+export function actionToLook(seen: Observation, version: string, leg: Word): Step {
   const { name, log } = seen.definition;
   if (log.type === 'etcd')
     return step(`to look at ${version}, copy its file or disk on its machine`);
   return step(
     `to look at ${version}, or copy files from it (deactivate the mirror afterwards): `,
     ...deactivation(seen),
-    command`mirrorctl activate ${name} --read-only --source ${leg} --detach`,
+    commandTo.activate(name, { readOnly: true, source: leg }),
   );
 }
 
 const deactivation = ({ active, definition }: Observation): CommandWords[] =>
-  active ? [command`mirrorctl deactivate ${definition.name}`] : [];
+  active ? [commandTo.deactivate(definition.name)] : [];
 
 function formatHeld(seen: Observation, leg: number): string {
   const { path, damage } = seen.damage.legs[leg] as DamagedMirror['legs'][number];

@@ -16,6 +16,7 @@ import {
   step,
 } from '../core/advice.ts';
 import type { MirrorError } from '../core/errors.ts';
+import { ANY_LEG, commandTo, type Options, restartWith } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import { actionIfMoved } from '../engine/activation/activation-plan.ts';
 import { canReplace, type LegSyncState } from '../engine/changes/change-rules.ts';
@@ -30,6 +31,7 @@ import type { LegDefinition, MirrorDefinition } from '../schema/definition.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
 import { isNbdUri, PSK_USER, parseNbdUri } from '../schema/nbd-uri.ts';
 import { LEG_STATE_OF_LETTER, type LegConnection } from '../schema/status/mirror-status.ts';
+import { AWAY, LEG_FAULTS, type LegFaultKind } from './leg-faults.ts';
 import type { AbsentLeg, ActiveObservation, EngineSnapshot, LegProblem } from './observation.ts';
 
 export interface LegPlace {
@@ -53,18 +55,19 @@ export function placeOf(
 }
 
 export const commandToReplace = ({ mirror, word }: LegPlace): CommandWords =>
-  command`mirrorctl leg replace ${mirror} ${word} NEW`;
+  commandTo.replace(mirror, word);
 
 export const commandToClear = ({ mirror, word }: LegPlace): CommandWords =>
-  command`mirrorctl leg clear ${mirror} ${word}`;
+  commandTo.clear(mirror, word);
 
 /** Empty if the command would be refused. */
 export const orReplace = (place: LegPlace, purpose = 'to replace it'): Advice =>
   place.isIrreplaceable ? [] : [step(`${purpose}: `, commandToReplace(place))];
 
-export const GONE = 'LEG is gone';
-export const AWAY = 'LEG is away';
-const OFFLINE = { state: 'out', letter: 'D', headline: 'LEG is offline' } as const;
+function problemOf(kind: LegFaultKind, cause: string, action: Advice): LegProblem {
+  const { state, headline } = LEG_FAULTS[kind];
+  return { kind, state, letter: state === 'alive' ? 'A' : 'D', headline, cause, action };
+}
 
 interface LegFacts {
   /** Why the leg could not be opened; null: it is open. */
@@ -94,7 +97,7 @@ export function findLegProblem(place: LegPlace, facts: LegFacts): LegProblem | n
   if (disputed !== null) return disputed;
   if (missing?.code === 'LEG_OFFLINE') {
     const action = actionForOfflineLeg(place, leg.failure, facts.target?.leadsTo === 'gone');
-    return { ...OFFLINE, kind: 'offline', cause: faultOf(missing).text, action };
+    return problemOf('offline', faultOf(missing).text, action);
   }
   if (missing !== null) return missingProblem(place, presentFault(missing, facts), facts);
   if (leg.writtenBy !== null) return writtenProblem(place, leg.writtenBy, facts.isPrimary);
@@ -132,14 +135,10 @@ function divergedProblem(place: LegPlace, facts: LegFacts): LegProblem | null {
   if (!isAbsent || absent?.fault?.code !== 'diverged') return null;
   const cause = `has writes of its own, so two versions of the data exist: it ${absent.fault.text}`;
   const release = absent.isInUse ? [step(`first stop what uses ${quoted(place.path)}`)] : [];
-  return {
-    kind: 'diverged',
-    state: missing === null ? 'out' : 'missing',
-    letter: 'D',
-    headline: 'LEG has another version of the data',
-    cause: missing === null ? `is offline: it ${cause}` : cause,
-    action: [...release, ...actionForTwoVersions(place, facts)],
-  };
+  const problem = problemOf('diverged', cause, [...release, ...actionForTwoVersions(place, facts)]);
+  return missing === null
+    ? { ...problem, state: 'out', cause: `is offline: it ${cause}` }
+    : problem;
 }
 
 /** For a disk that is back, and may have the only right data, or old data. */
@@ -148,30 +147,19 @@ function undecidedProblem(
   { absent, lacksSource }: LegFacts,
 ): LegProblem | null {
   if (!lacksSource || absent?.isUndecided !== true) return null;
-  return {
-    kind: 'foreign',
-    state: 'missing',
-    letter: 'D',
-    headline: 'LEG may be another disk',
-    isUndecided: true,
-    cause: `is there, but is not used: it ${absent.fault?.text}`,
-    action: actionToNameSource(mirror),
-  };
+  const cause = `is there, but is not used: it ${absent.fault?.text}`;
+  const problem = problemOf('foreign', cause, actionToNameSource(mirror));
+  return { ...problem, headline: 'LEG may be another disk', isUndecided: true };
 }
-
-export const restartWith = (mirror: string, options: CommandWords): CommandWords[] => [
-  command`mirrorctl deactivate ${mirror}`,
-  command`mirrorctl activate ${mirror} ${options} --detach`,
-];
 
 /** For an active mirror that has no leg from which it could repair the others. */
 const actionToNameSource = (mirror: string): Advice => [
   step('connect any other disk that is away'),
   step(
     'otherwise stop its clients, and to look at each leg: ',
-    ...restartWith(mirror, command`--read-only --source LEG`),
+    ...restartWith(mirror, { readOnly: true, source: ANY_LEG }),
   ),
-  step('to go on with the right one: ', ...restartWith(mirror, command`--source LEG`)),
+  step('to go on with the right one: ', ...restartWith(mirror, { source: ANY_LEG })),
 ];
 
 function actionForTwoVersions(
@@ -179,10 +167,10 @@ function actionForTwoVersions(
   { primary, isPrimary, lacksSource, hasSharedLog, leg }: LegFacts,
 ): Advice {
   const { mirror, word, isIrreplaceable } = place;
-  const restart = (options: CommandWords): CommandWords[] => restartWith(mirror, options);
+  const restart = (options: Options): CommandWords[] => restartWith(mirror, options);
   const look = 'the mirror serves its own version; to look at that of the leg';
   const clear = step('to keep the version of the mirror: ', commandToClear(place));
-  const fromLeg = restart(command`--source ${word}`);
+  const fromLeg = restart({ source: word });
   // No other leg has the version of the mirror.
   const isVersionGone = leg.disk?.isAwaited || lacksSource || isIrreplaceable;
   // With a log in etcd, `--source` cannot be read-only.
@@ -193,7 +181,7 @@ function actionForTwoVersions(
       step('otherwise look at each leg, on its machine: ', onItsMachine),
       step(
         'to go on with the right one, stop the mirror on all other machines, then: ',
-        ...restart(command`--source LEG`),
+        ...restart({ source: ANY_LEG }),
       ),
     ];
   }
@@ -205,12 +193,12 @@ function actionForTwoVersions(
     ];
   }
   if (isVersionGone) return actionToNameSource(mirror);
-  const lookAtLeg = restart(command`--read-only --source ${word}`);
-  const own = isPrimary ? command`LEG` : primary;
+  const lookAtLeg = restart({ readOnly: true, source: word });
+  const own = isPrimary ? ANY_LEG : primary;
   return [
     step(`${look}: `, ...lookAtLeg),
     clear,
-    step('or, after you have looked at the leg: ', ...restart(command`--source ${own}`)),
+    step('or, after you have looked at the leg: ', ...restart({ source: own })),
     step('to keep the version of the leg: ', ...fromLeg),
   ];
 }
@@ -253,14 +241,8 @@ function missingProblem(place: LegPlace, fault: LegFault | null, facts: LegFacts
   const { mirror, path } = place;
   const clear = commandToClear(place);
   if (fault === null) {
-    return {
-      kind: 'returned',
-      state: 'missing',
-      letter: 'D',
-      headline: 'LEG is back, but not in use',
-      cause: 'was missing, and is there now',
-      action: [step('to use it: ', clear), ...orReplace(place)],
-    };
+    const action = [step('to use it: ', clear), ...orReplace(place)];
+    return problemOf('returned', 'was missing, and is there now', action);
   }
   const { code: kind, text: cause } = fault;
   if (kind === 'failed') {
@@ -275,8 +257,7 @@ function missingProblem(place: LegPlace, fault: LegFault | null, facts: LegFacts
     ...orReplace(place),
     ...actionIfMoved(mirror),
   ];
-  const headline = kind === 'gone' ? GONE : 'LEG cannot be used';
-  return { kind, state: 'missing', letter: 'D', headline, cause, action };
+  return problemOf(kind, cause, action);
 }
 
 function stepToTakeBack(
@@ -318,40 +299,30 @@ function awayProblem(place: LegPlace, facts: LegFacts): LegProblem {
   const { absent, isReadOnly, isPrimary, lacksSource } = facts;
   if (absent?.fault?.code === 'foreign' && !lacksSource)
     return missingProblem(place, absent.fault, facts);
-  const away = { kind: 'gone', state: 'missing', letter: 'D', headline: AWAY } as const;
+  const away = { ...problemOf('gone', DISK_IS_AWAY, [CONNECT_DISK]), headline: AWAY };
   const restart = step(
     'connect its disk again, then: ',
-    ...restartWith(place.mirror, command`--read-only`),
+    ...restartWith(place.mirror, { readOnly: true }),
   );
-  if (isReadOnly) return { ...away, cause: DISK_IS_AWAY, action: [restart] };
+  if (isReadOnly) return { ...away, action: [restart] };
   if (lacksSource) {
     const waits = !isPrimary && absent !== null && absent.fault?.code !== 'gone';
-    if (!waits) return { ...away, cause: DISK_IS_AWAY, action: [CONNECT_DISK] };
-    const cause = 'was away, and waits for a leg that has all data';
-    return {
-      ...away,
-      kind: 'returned',
-      headline: 'LEG is back, but not in use',
-      cause,
-      action: [],
-    };
+    return waits
+      ? problemOf('returned', 'was away, and waits for a leg that has all data', [])
+      : away;
   }
   if (absent === null || absent.fault !== null) {
     const connect = facts.isUnprovable ? connectAndClear(place) : CONNECT_DISK;
-    return { ...away, cause: DISK_IS_AWAY, action: [connect, ...orReplace(place)] };
+    return { ...away, action: [connect, ...orReplace(place)] };
   }
   return { ...delayedProblem(place, 'its cable', commandToClear(place)), state: away.state };
 }
 
 /** `suspect`: what may make it leave. */
 function delayedProblem(place: LegPlace, suspect: string, useNow: CommandWords): LegProblem {
-  return {
-    ...OFFLINE,
-    kind: 'returned',
-    headline: 'LEG is back, but not in use',
-    cause: 'was away, and is there now; a leg that keeps leaving is taken back ever later',
-    action: [step(`check ${suspect}; to use it now: `, useNow), ...orReplace(place)],
-  };
+  const cause = 'was away, and is there now; a leg that keeps leaving is taken back ever later';
+  const action = [step(`check ${suspect}; to use it now: `, useNow), ...orReplace(place)];
+  return { ...problemOf('returned', cause, action), state: 'out' };
 }
 
 /** For a disk that was unplugged while no other leg is complete. It has not failed yet. */
@@ -369,29 +340,14 @@ function shortenedProblem(place: LegPlace): LegProblem {
   const action = isIrreplaceable
     ? [step(`restore ${quoted(path)}, then: `, commandToClear(place))]
     : [step('', commandToReplace(place))];
-  const cause = 'was shortened on its server, and has lost data';
-  return {
-    kind: 'shortened',
-    state: 'missing',
-    letter: 'D',
-    headline: 'LEG was shortened',
-    cause,
-    action,
-  };
+  return problemOf('shortened', 'was shortened on its server, and has lost data', action);
 }
 
 /** The leg is not given up, so it stays alive. */
-export const STALLED: LegProblem = {
-  kind: 'stalled',
-  state: 'alive',
-  letter: 'A',
-  headline: 'LEG does not respond',
-  cause: 'does not respond; requests wait for it',
-  action: [
-    step('check its disk, and whether its file system is frozen'),
-    step('the mirror continues by itself'),
-  ],
-};
+export const STALLED: LegProblem = problemOf('stalled', 'does not respond; requests wait for it', [
+  step('check its disk, and whether its file system is frozen'),
+  step('the mirror continues by itself'),
+]);
 
 /** For a leg that requests wait for beyond the time limit. */
 export function stalledProblem({ mirror }: LegPlace, { connection, disk }: LegState): LegProblem {
@@ -424,27 +380,19 @@ export const LACKS = {
 export function targetProblem(place: LegPlace, target: PathTarget): LegProblem {
   const clear = commandToClear(place);
   const otherwise = [...orReplace(place), ...actionIfMoved(place.mirror)];
-  const lost = { kind: 'gone', state: 'missing', letter: 'D', headline: GONE } as const;
   if (target.isRemoved) {
     const action = [step('connect it again, then: ', clear), ...otherwise];
-    return { ...lost, cause: 'is gone: its disk was removed', action };
+    return problemOf('gone', 'is gone: its disk was removed', action);
   }
   if (target.leadsTo === 'other') {
     const cause = 'has another file or device under its name now';
     const action = [step('to use the new one: ', clear)];
-    return {
-      ...lost,
-      kind: 'exchanged',
-      headline: 'LEG was exchanged',
-      cause,
-      usesOld: true,
-      action,
-    };
+    return { ...problemOf('exchanged', cause, action), usesOld: true };
   }
   // A file that has lost its last name cannot get it back.
   const isReplaced = target.isDeleted && !place.isIrreplaceable;
   const action = isReplaced ? otherwise : [step('put it back'), ...otherwise];
-  return { ...lost, cause: 'was deleted or renamed', usesOld: true, action };
+  return { ...problemOf('gone', 'was deleted or renamed', action), usesOld: true };
 }
 
 /** The data exists only in files that are open, and have no name. */
@@ -471,19 +419,12 @@ export function loopProblem({ mirror, word }: LegPlace, { text, path }: LoopUse)
       command`mirrorctl leg fail ${mirror} ${word}`,
     ),
   ];
-  return {
-    kind: 'under-loop',
-    state: 'alive',
-    letter: 'A',
-    headline: 'LEG is under a loop device',
-    cause: `is under ${text}`,
-    action,
-  };
+  return problemOf('under-loop', `is under ${text}`, action);
 }
 
 /** `isPrimary`: it still is, because no other leg could replace it. */
 function writtenProblem(place: LegPlace, writer: string, isPrimary: boolean): LegProblem {
-  const restart = restartWith(place.mirror, command`--source LEG`);
+  const restart = restartWith(place.mirror, { source: ANY_LEG });
   const next = isPrimary
     ? [step('to continue with a leg as it is: ', ...restart)]
     : [step('to overwrite the leg: ', commandToClear(place))];
@@ -491,14 +432,7 @@ function writtenProblem(place: LegPlace, writer: string, isPrimary: boolean): Le
     step('save what was written there, and unmount or detach the loop device'),
     ...next,
   ];
-  return {
-    kind: 'written',
-    state: 'out',
-    letter: 'D',
-    headline: 'LEG was changed from outside',
-    cause: `is offline: it was written through ${writer}`,
-    action,
-  };
+  return problemOf('written', `is offline: it was written through ${writer}`, action);
 }
 
 type LegState = LegFacts['leg'];
@@ -508,29 +442,24 @@ function offlineProblem(place: LegPlace, { leg, isPrimary }: LegFacts): LegProbl
   if (leg.isDelayed && connection?.connected !== false) {
     const suspect = connection === null ? 'its disk' : 'the network and its disk';
     // With a log in etcd, `leg clear` does not reach the daemon unless it changes the mirror.
-    return delayedProblem(place, suspect, command`mirrorctl recovery resume ${place.mirror}`);
+    return delayedProblem(place, suspect, commandTo.resume(place.mirror));
   }
   if (connection?.outage === 'failed') return deadDiskProblem(place, 'out');
   if (connection?.outage === 'away') {
-    const action = actionForAwayDisk(place);
-    return { ...OFFLINE, kind: 'gone', headline: AWAY, cause: SERVED_DISK_IS_AWAY, action };
+    const away = problemOf('gone', SERVED_DISK_IS_AWAY, actionForAwayDisk(place));
+    return { ...away, state: 'out', headline: AWAY };
   }
   if (connection?.problem) {
     const action = actionAfterDisconnect(place, connection);
-    return { ...OFFLINE, kind: 'disconnected', cause: `is offline: ${connection.problem}`, action };
+    return problemOf('disconnected', `is offline: ${connection.problem}`, action);
   }
   const failure = leg.failure === END_OF_DEVICE ? END_OF_DEVICE : ABANDONED;
   const cause = `is offline: ${formatErrno(failure)}`;
   const action = actionAfterFailure(place, failure);
-  if (failure === ABANDONED) return { ...OFFLINE, kind: 'abandoned', cause, action };
+  if (failure === ABANDONED) return problemOf('abandoned', cause, action);
   const regrown = step('if it has its full size again: ', commandToClear(place));
-  return {
-    ...OFFLINE,
-    kind: 'shortened',
-    headline: 'LEG has shrunk',
-    cause,
-    action: place.isIrreplaceable || isPrimary ? action : [replacing(place), regrown],
-  };
+  const ways = place.isIrreplaceable || isPrimary ? action : [replacing(place), regrown];
+  return { ...problemOf('shortened', cause, ways), state: 'out' };
 }
 
 /** For a remote leg that is not connected. */
@@ -563,14 +492,7 @@ export function actionForDeadDisk(place: LegPlace): Advice {
 }
 
 function deadDiskProblem(place: LegPlace, state: LegProblem['state']): LegProblem {
-  return {
-    kind: 'failed',
-    state,
-    letter: 'D',
-    headline: 'LEG has failed',
-    cause: DISK_HAS_FAILED,
-    action: actionForDeadDisk(place),
-  };
+  return { ...problemOf('failed', DISK_HAS_FAILED, actionForDeadDisk(place)), state };
 }
 
 function failureProblem(place: LegPlace, leg: LegState): LegProblem | null {
@@ -582,16 +504,12 @@ function failureProblem(place: LegPlace, leg: LegState): LegProblem | null {
   // The device responds again, or has its size again.
   const isOver = leg.failure === ABANDONED || leg.failure === END_OF_DEVICE;
   const failure = isOver ? null : leg.failure;
-  const headline = isNoSpace(failure) ? 'LEG is full' : 'LEG has failed';
-  const kind = isNoSpace(failure) ? 'full' : 'failed';
+  // A leg that has failed only reads has bad sectors, which are rewritten.
+  const action = actionAfterFailure(place, leg.letter === 'R' ? null : failure);
   return {
-    kind,
+    ...problemOf(isNoSpace(failure) ? 'full' : 'failed', cause, action),
     state,
     letter: leg.letter,
-    headline,
-    cause,
-    // A leg that has failed only reads has bad sectors, which are rewritten.
-    action: actionAfterFailure(place, leg.letter === 'R' ? null : failure),
   };
 }
 
@@ -599,7 +517,7 @@ export function fullLegsAttention({ name, legs }: MirrorDefinition): Attention {
   const paths = legs.map(({ path }) => quoted(path)).join(' and ');
   return {
     status: 'writes to new places fail, because no leg has space left',
-    action: [step(`free space for ${paths}, then: `, command`mirrorctl recovery resume ${name}`)],
+    action: [step(`free space for ${paths}, then: `, commandTo.resume(name))],
   };
 }
 
@@ -620,12 +538,12 @@ export function actionAfterFailure(place: LegPlace, code: string | null): Advice
   const { mirror, path } = place;
   if (code === ABANDONED)
     return [step(`when ${quoted(path)} responds, it returns by itself`), ...orReplace(place)];
-  const tryNow = step('to try now: ', command`mirrorctl recovery resume ${mirror}`);
+  const tryNow = step('to try now: ', commandTo.resume(mirror));
   const retry = [step('recovery tries again automatically'), tryNow];
   if (code === END_OF_DEVICE) {
     return [
       step(`restore ${quoted(path)}`),
-      step('to continue with another leg: ', ...restartWith(mirror, command`--source LEG`)),
+      step('to continue with another leg: ', ...restartWith(mirror, { source: ANY_LEG })),
     ];
   }
   if (code === 'EDQUOT')

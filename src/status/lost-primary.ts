@@ -3,8 +3,9 @@
  * else, so the user chooses. No command has `--yes`, because its question names what would be overwritten.
  */
 
-import { type Advice, type CommandWords, command, type Step, step } from '../core/advice.ts';
+import { type Advice, type CommandWords, type Step, step } from '../core/advice.ts';
 import { bytesIn, NO_BYTES } from '../core/byte-ranges.ts';
+import { commandTo } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import { formatBytes } from '../core/sizes.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
@@ -30,7 +31,7 @@ export function actionWithoutPrimary(
     step(
       `to look at ${pathOf(leg)}, until you deactivate the mirror: `,
       ...before,
-      command`mirrorctl activate ${name} --read-only --source ${wordForLeg(legs, leg)} --detach`,
+      commandTo.activate(name, { readOnly: true, source: wordForLeg(legs, leg) }),
     );
   const isChoice = survivors.length > 1;
   const given = isChoice ? 'the other legs have' : `${pathOf(primary)} has`;
@@ -38,7 +39,7 @@ export function actionWithoutPrimary(
     step(
       `to give up what only ${given}, and continue with ${pathOf(leg)}, which ${formatLack(record, sizeBytes)}: `,
       ...before,
-      command`mirrorctl activate ${name} --source ${wordForLeg(legs, leg)} --detach`,
+      commandTo.activate(name, { source: wordForLeg(legs, leg) }),
     );
   return [...(isChoice ? survivors.map(lookAt) : []), ...survivors.map(continueWith)];
 }

@@ -43,6 +43,7 @@ import type { TroubleRecord } from '../schema/trouble-record.ts';
 import type { FreezeMark } from '../state-dir/freeze/freeze-marks.ts';
 import type { DaemonProcess } from '../state-dir/mirror-lock.ts';
 import type { DamagedMirror } from './damage-advice.ts';
+import type { LegFaultKind } from './leg-faults.ts';
 
 export interface EngineSnapshot extends LegSyncState {
   readonly inSyncRegions: number;
@@ -288,19 +289,7 @@ export interface DaemonFacts extends BasicFacts, Findings, Pick<MirrorStatus, 'p
 
 /** Why a leg of an active mirror is not a good copy; see leg-problem.ts. */
 export interface LegProblem {
-  /** `diverged`: the leg answers with writes of its own, so two versions of the data exist. */
-  readonly kind:
-    | LegFault['code']
-    | 'returned'
-    | 'shortened'
-    | 'stalled'
-    | 'exchanged'
-    | 'under-loop'
-    | 'written'
-    | 'disconnected'
-    | 'abandoned'
-    | 'full'
-    | 'failed';
+  readonly kind: LegFaultKind;
   readonly state: LegStatus['state'];
   readonly letter: LegStatus['letter'];
   /** Follows the path of the leg: `does not exist`. */

@@ -4,7 +4,7 @@ import type { Attention } from '../core/advice.ts';
 import { NO_BYTES } from '../core/byte-ranges.ts';
 import type { MirrorError } from '../core/errors.ts';
 import { type LegIndex, legIndex } from '../core/units.ts';
-import { disputedBytes, rangesInSync } from '../engine/changes/last-copy.ts';
+import { copyOf, disputedBytes, rangesInSync } from '../engine/changes/last-copy.ts';
 import { isWeakIdentity } from '../engine/identity/judge-leg.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { isOfDisk } from '../legs/identity/renamed-disks.ts';
@@ -12,7 +12,7 @@ import { namesBytes } from '../schema/damage-record.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
 import { counterOf, type EngineView } from '../schema/status/engine-counters.ts';
 import { type Activity, type MirrorStatus, NO_READINGS } from '../schema/status/mirror-status.ts';
-import { actionToGiveUp, type DamagedMirror, resumeIfPaused } from './damage-advice.ts';
+import { type DamagedMirror, resumeIfPaused } from './damage-advice.ts';
 import { noSumsAttention, sumsFailedAttention, unreadableSumsAttention } from './damage-problem.ts';
 import { findLegProblem, placeOf, stalledProblem } from './leg-problem.ts';
 import { findLegsAtHand, findSources } from './legs-at-hand.ts';
@@ -215,34 +215,30 @@ function observeLog(
 
 function damagedMirrorIn(
   { definition, view, check, store }: DaemonFacts,
-  { damage: { healingStopped, isRescued }, legs, primary, recovery, sums, inSync }: EngineSnapshot,
+  { damage: { healingStopped, isRescued }, legs, primary, recovery, sums }: EngineSnapshot,
 ): DamagedMirror {
   // Finding where a leg is in sync takes a pass over all regions.
   const isDamaged = legs.some(({ damage }) => namesBytes(damage));
-  // Its failure is no problem of its own, because it is about to leave.
-  const leaving = legs.findIndex(
-    ({ damage }, leg) => namesBytes(damage) && definition.legs[leg]?.stage === 'leaving',
-  );
-  const mayLeave = leaving >= 0 && inSync.some((leg) => leg !== leaving);
   return {
     ...definition,
     primary,
     check,
-    ...(mayLeave && {
-      afterRepair: actionToGiveUp(definition.name, wordForLeg(definition.legs, leaving)),
-    }),
     hasSums: sums !== null,
     hasServedSums: definition.log.type === 'etcd',
     isHealingStopped: healingStopped,
     isRescued,
     fullDirectory: store.fullDirectory ?? null,
     beforeRepair: resumeIfPaused(definition.name, recovery),
-    legs: legs.map(({ damage, isOffline }, leg) => ({
+    legs: legs.slice(0, definition.legs.length).map(({ damage, isOffline }, leg) => ({
       path: definition.legs[leg]?.path ?? '',
       offsetBytes: definition.legs[leg]?.offsetBytes ?? 0,
-      current: isDamaged ? rangesInSync(definition, view.missing, leg) : NO_BYTES,
+      ...copyOf(
+        definition,
+        leg,
+        store.legRecords?.[leg],
+        isDamaged ? rangesInSync(definition, view.missing, leg) : NO_BYTES,
+      ),
       damage,
-      isNew: false,
       isOnline: !isOffline,
     })),
   };

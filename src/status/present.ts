@@ -1,13 +1,7 @@
 /** Words a diagnosis: the verdict, and the text and the advice of the most urgent problem that has some. */
 
-import {
-  type Attention,
-  command,
-  formatAdvice,
-  prefixed,
-  startsWith,
-  step,
-} from '../core/advice.ts';
+import { type Advice, type Attention, formatAdvice, prefixed, step } from '../core/advice.ts';
+import { commandTo, operationsIn } from '../core/operation.ts';
 import { formatBytes } from '../core/sizes.ts';
 import { formatDisk } from '../schema/health-record.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
@@ -17,14 +11,10 @@ import type { MirrorStatus } from '../schema/status/mirror-status.ts';
 import { stepToBackup, withWayToBackup } from './backup-advice.ts';
 import type { Diagnosis } from './diagnose.ts';
 import { withUnverified } from './graded-blocks.ts';
+import { viewOf } from './mirror-view.ts';
 import type { Observation } from './observation.ts';
-import {
-  quietHeadline,
-  STEP_FOR_TWO_VERSIONS,
-  withInjectedFaults,
-  withPreparation,
-  withRefusedStart,
-} from './problem-texts.ts';
+import { advise } from './planner.ts';
+import { quietHeadline, STEP_FOR_TWO_VERSIONS, withInjectedFaults } from './problem-texts.ts';
 import { PROBLEM_WORDS } from './problem-words.ts';
 import { mayOmittedLegHelp, type RiskCause, type Safety } from './safety.ts';
 import { withTakenPath } from './taken-path.ts';
@@ -52,10 +42,8 @@ export function present(
   { problems, safety, copies }: Diagnosis,
 ): Pick<MirrorStatus, 'verdict' | 'attention' | 'advice'> {
   const { legs } = seen.definition;
-  const [problem, urgent] = describeMostUrgent(seen, problems, safety);
-  const shown = withRefusedStart(seen, withTakenPath(seen, withOmittedLeg(seen, urgent)));
-  const told = withUnverified(seen, problem, withDisk(seen, shown));
-  const { attention, advice } = wordAttention(withInjectedFaults(seen, told));
+  const [problem, shown] = describeMostUrgent(seen, problems, safety);
+  const { attention, advice } = wordAttention(withInjectedFaults(seen, shown));
   const usual = problem === null ? quietHeadline(seen) : PROBLEM_WORDS[problem].headline;
   const isDiverged = seen.legs[shown.leg ?? -1]?.fault === 'diverged';
   const next = isDiverged ? STEP_FOR_TWO_VERSIONS : chooseStep(advice, legs, problem, shown.step);
@@ -98,16 +86,32 @@ function describeMostUrgent(
   problems: readonly ProblemId[],
   safety: Safety,
 ): [ProblemId | null, ProblemText] {
+  const view = viewOf(seen);
+  const complete = (id: ProblemId | null, found: ProblemText): ProblemText =>
+    withUnverified(seen, id, withDisk(seen, withTakenPath(seen, withOmittedLeg(seen, found))));
   for (const id of problems) {
-    const { describe, keepsAdvice } = PROBLEM_WORDS[id];
-    const found = describe(seen);
+    const found = PROBLEM_WORDS[id].describe(seen);
     if (found === null) continue;
-    if (keepsAdvice) return [id, found];
-    const { action } = withPreparation(seen, orWithoutLeg(seen, safety, found));
-    const mayHaveData = OUTDATING.includes(id) || id === 'legs-deleted';
-    return [id, { ...found, action: mayHaveData ? action : withWayToBackup(seen, action) }];
+    const wanted = complete(id, { ...found, action: withLastResorts(seen, id, safety, found) });
+    const { action, blockedBy, isBlocked } = advise(view, wanted.action);
+    // What blocks all of its steps is a problem of its own.
+    if (isBlocked) continue;
+    const status = blockedBy === null ? wanted.status : `${wanted.status}; ${blockedBy.message}`;
+    return [id, { ...wanted, status, action }];
   }
-  return [problems.find((id) => PROBLEMS[id].health !== 'ok') ?? null, NO_TEXT];
+  const id = problems.find((one) => PROBLEMS[one].health !== 'ok') ?? null;
+  return [id, complete(id, NO_TEXT)];
+}
+
+function withLastResorts(
+  seen: Observation,
+  id: ProblemId,
+  safety: Safety,
+  found: ProblemText,
+): Advice {
+  if (PROBLEM_WORDS[id].keepsAdvice) return found.action;
+  const { action } = orWithoutLeg(seen, safety, found);
+  return OUTDATING.includes(id) || id === 'legs-deleted' ? action : withWayToBackup(seen, action);
 }
 
 /** Beside two legs that have all data, the owner may not want a leg that does not work any more. */
@@ -120,9 +124,8 @@ function orWithoutLeg(
   const others = found.safety === 'safe' ? found.legs.filter((one) => one !== leg) : [];
   const isReplacing = definition.legs.some(({ stage }) => stage === 'leaving');
   if (others.length < 2 || isReplacing || (legs[leg]?.letter ?? 'A') === 'A') return shown;
-  const remove = command`mirrorctl leg remove ${definition.name}`;
-  if (action.some(({ commands }) => commands.some((one) => startsWith(one, remove)))) return shown;
-  const without = command`${remove} ${wordForLeg(definition.legs, leg)}`;
+  if (operationsIn(...action).some(({ verb }) => verb === 'leg remove')) return shown;
+  const without = commandTo.remove(definition.name, wordForLeg(definition.legs, leg));
   return {
     ...shown,
     action: [...action, step(`to go on with the other ${others.length} legs: `, without)],

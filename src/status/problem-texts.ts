@@ -3,30 +3,28 @@
  * files `*-problem.ts`.
  */
 
-import { isDeepStrictEqual } from 'node:util';
 import {
   type Advice,
   type Attention,
-  type CommandWords,
   command,
   formatStep,
   prefixed,
   type Step,
-  startsWith,
   step,
 } from '../core/advice.ts';
 import { commonBytes, joinRanges, overlaps, withoutBytes } from '../core/byte-ranges.ts';
-import { isEtcdAway } from '../core/errors.ts';
+import { ANY_LEG, commandOf, commandTo, operationsIn, restartWith } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import { formatAmount, formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
-import type { LegIndex } from '../core/units.ts';
+import { type LegIndex, legIndex } from '../core/units.ts';
 import { actionIfMoved, describeChoice } from '../engine/activation/activation-plan.ts';
+import { namedBytes, withoutSureCopy } from '../engine/changes/last-copy.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { ABANDONED } from '../io/timed-backend.ts';
 import { UPGRADE_SERVER } from '../legs/remote/ask-server.ts';
 import { countUncompared, unrepairedIn } from '../schema/check-report.ts';
-import { isWidelyCorrupt, namesBytes } from '../schema/damage-record.ts';
-import { type LegDefinition, logPlaceOf, type MirrorDefinition } from '../schema/definition.ts';
+import { isWidelyCorrupt, NO_DAMAGE, namesBytes, stopsHealing } from '../schema/damage-record.ts';
+import { type LegDefinition, logPlaceOf } from '../schema/definition.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
 import { commandToAwaitCopy } from '../schema/status/wait-advice.ts';
 import { isOutdatedSum } from '../schema/trouble-record.ts';
@@ -39,7 +37,7 @@ import {
   formatStale,
   formatUnreadable,
 } from './bytes-problem.ts';
-import { adviseOnDamage, whileReadOnly } from './damage-advice.ts';
+import { actionToGiveUp, adviseOnDamage, type DamagedMirror } from './damage-advice.ts';
 import {
   actionToChooseLeg,
   actionToRepair,
@@ -49,22 +47,21 @@ import {
 } from './damage-problem.ts';
 import { gradedIn } from './graded-blocks.ts';
 import { actionToLook } from './held-legs.ts';
+import { AWAY, GONE, LEG_FAULTS } from './leg-faults.ts';
 import {
-  AWAY,
   actionForDeadDisk,
   actionForOfflineLeg,
   commandToClear,
   commandToReplace,
   findFailingLegs,
-  GONE,
   type LegPlace,
   orReplace,
   placeOf,
-  restartWith,
   STALLED,
   stalledProblem,
 } from './leg-problem.ts';
 import { actionWithoutPrimary } from './lost-primary.ts';
+import { findAwaitedLeg, hasUsablePrimary, syncStateOf } from './mirror-view.ts';
 import type {
   ActiveObservation,
   InactiveObservation,
@@ -73,8 +70,8 @@ import type {
 } from './observation.ts';
 import { countDone, findDisconnectedLeg, findLatePlaces } from './observe-active.ts';
 import { awaitsFullCheck } from './safety.ts';
-import { staleBytesOn } from './stale-bytes.ts';
-import { withStartAlone } from './start-alone.ts';
+import { staleBytesOn, unlikelyBytesOn } from './stale-bytes.ts';
+import { stepToStartAlone } from './start-alone.ts';
 import type { ProblemText } from './verdict/verdict-words.ts';
 
 /** `12 MiB (3 regions) out of sync` */
@@ -172,13 +169,25 @@ export function unreadableAttention(seen: ActiveObservation): Attention {
     ([leg]) => staleBytesOn(seen, leg).length > 0,
   );
   toAsk.push(...stale.map(([leg]) => actionToTakeStale(definition.name, leg)));
-  const actions = [actionForUnreadable(definition, unreadable, toAsk)];
+  const actions = [actionForUnreadable(definition, unreadable, toAsk, actionsWithNewLegs(seen))];
   if (isDamaged || healingStopped) actions.push(adviseOnDamage(damage)?.action ?? []);
   const ways = new Map(actions.flat().map((way) => [formatStep(way), way]));
   const unasked = formatFailing(failing.map(({ path }) => path));
   const behind = formatStale(stale.map(([, { path }]) => path));
   const status = formatUnreadable(unreadable, offline, cause) + unasked + behind + stopped;
   return { status, action: [...ways.values()] };
+}
+
+function actionsWithNewLegs(seen: ActiveObservation): Advice {
+  const { name: mirror, legs } = seen.definition;
+  return legs.flatMap(({ path }, leg) => {
+    if (unlikelyBytesOn(seen, leg).length === 0) return [];
+    const sentence = `only if they were copied to the new leg ${quoted(path)} before they went bad: `;
+    return step(
+      sentence,
+      commandOf({ verb: 'recovery skip', mirror, from: wordForLeg(legs, leg) }),
+    );
+  });
 }
 
 const actionWhenMended = (place: LegPlace): Step =>
@@ -226,8 +235,8 @@ export function failedLegAttention(seen: ActiveObservation): ProblemText | null 
       ? [
           step(
             'to rewrite its bad sectors: ',
-            ...allowWrites(definition),
-            command`mirrorctl check ${name}`,
+            ...restartWith(name, { readWrite: true }),
+            commandTo.check(name),
           ),
         ]
       : worst.action;
@@ -264,145 +273,88 @@ export function orWithoutPrimary(attention: ProblemText, seen: ActiveObservation
   const { primary, legs, inSync } = engine;
   const { isOffline, letter, failure = null } = legs[primary] ?? {};
   const isDead = !seen.canServe && (isOffline || letter !== 'A') && !isNoSpace(failure);
-  const isOffered = attention.action.some(({ commands }) => commands.flat().includes('--source'));
+  const isOffered = operationsIn(...attention.action).some(({ source }) => source !== undefined);
   if (!isDead || isOffered || inSync.some((leg) => leg !== primary)) return attention;
   const isAtHand = (leg: number): boolean =>
     legProblems[leg] === null || definition.legs[leg]?.offline !== undefined;
   const survivors = (store.legRecords ?? []).flatMap((record, leg) =>
     leg !== primary && isAtHand(leg) ? [{ leg, record }] : [],
   );
-  const deactivate = command`mirrorctl deactivate ${definition.name}`;
+  const deactivate = commandTo.deactivate(definition.name);
   const last = actionWithoutPrimary(definition, primary, survivors, deactivate);
   return { ...attention, action: [...attention.action, ...last] };
 }
 
 /** Names the first leg that the next activation cannot use. Null: no leg needs an action now. */
 export function unusableLegAttention(seen: InactiveObservation): ProblemText | null {
-  const { definition, faults, plan, primary, withoutPrimary = [] } = seen;
+  const { definition, faults, plan, primary, needed, withoutPrimary = [] } = seen;
   // A leg that is being replaced needs no action, unless its replacement has no source.
   const first = faults.findIndex((fault, index) => {
     return (
       fault !== null && !(hasUsablePrimary(seen) && definition.legs[index]?.stage === 'leaving')
     );
   });
+  const awaited = plan.ok && hasUsablePrimary(seen) ? findAwaitedLeg(seen) : undefined;
   // No advice for another leg helps while the primary is lost.
-  const areAllGone = faults.every((fault) => fault?.code === 'gone');
-  const leg = (withoutPrimary.length > 0 || areAllGone) && primary !== null ? primary : first;
-  const action = leg < 0 ? null : actionForUnusableLeg(seen, leg);
-  if (action === null) return null;
+  const isPrimaryLost = withoutPrimary.length > 0 || faults.every((one) => one?.code === 'gone');
+  const leg = isPrimaryLost && primary !== null ? primary : (awaited ?? first);
+  if (leg < 0) return null;
   const status = `leg ${definition.legs[leg]?.path} ${faults[leg]?.text}`;
-  // The advice for a missing leg may be that of a refusal, which concerns another leg.
-  const isOfRefusal =
-    !plan.ok &&
-    plan.error.code === 'LEG_CHANGED' &&
-    plan.error.advice.every((way) => action.includes(way));
+  const action = actionForUnusableLeg(seen, leg);
+  if (leg === awaited && needed !== undefined) {
+    // The first step stays the first, because it needs no judgement.
+    const ways = action.toSpliced(1, 0, stepToStartAlone(definition, needed.degraded, 'starts'));
+    return { status, action: ways, headline: 'The mirror cannot start without LEG', leg };
+  }
   const all = faults.map((fault, index) => fault && headlineOfFault(seen, index));
-  const headline = headlineOfLegs(all, headlineOfFault(seen, leg));
-  return {
-    status: isOfRefusal ? `${status}; ${plan.error.message}` : status,
-    action,
-    headline,
-    leg,
-  };
-}
-
-/** For an inactive mirror that the setting `degraded` keeps from starting. `shown`: its most urgent problem. */
-export function withRefusedStart(seen: Observation, shown: ProblemText): ProblemText {
-  if (seen.source !== 'store' || !seen.needed || seen.silentDaemon !== null) return shown;
-  const { definition, faults, plan } = seen;
-  const { degraded, legs } = seen.needed;
-  const [leg] = legs;
-  // Without its source, a mirror needs `--source`, which only `degraded=no` refuses.
-  if (leg === undefined || (degraded === 'wait' && plan.ok && !hasUsablePrimary(seen)))
-    return shown;
-  if (!plan.ok || !hasUsablePrimary(seen))
-    return { ...shown, action: withStartAlone(definition, degraded, shown.action, 'lacks-source') };
-  const status = `leg ${definition.legs[leg]?.path} ${faults[leg]?.text}`;
-  const action = withStartAlone(definition, degraded, shown.action, 'starts');
-  if (shown.leg === leg)
-    return { ...shown, action, headline: 'The mirror cannot start without LEG' };
-  return { ...shown, action, status: shown.status === '' ? status : `${shown.status}; ${status}` };
+  return { status, action, headline: headlineOfLegs(all, headlineOfFault(seen, leg)), leg };
 }
 
 function headlineOfFault(
   { definition, faults, changedLegs }: InactiveObservation,
   leg: number,
 ): string {
-  if (definition.legs[leg]?.offline !== undefined) return 'LEG is offline';
-  if (changedLegs.includes(leg)) return 'LEG was changed from outside';
-  if (faults[leg]?.code === 'failed') return 'LEG has failed';
-  return faults[leg]?.code === 'gone' ? GONE : 'LEG cannot be used';
+  if (definition.legs[leg]?.offline !== undefined) return LEG_FAULTS.offline.headline;
+  return LEG_FAULTS[changedLegs.includes(leg) ? 'written' : (faults[leg]?.code ?? 'unusable')]
+    .headline;
 }
 
-const hasUsablePrimary = ({ primary, faults }: InactiveObservation): boolean =>
-  primary !== null && faults[primary] === null;
-
-/** Null: the leg is offline, and `leg clear` is refused while another leg or etcd keeps the mirror from starting. */
-function actionForUnusableLeg(seen: InactiveObservation, leg: number): Advice | null {
+function actionForUnusableLeg(seen: InactiveObservation, leg: number): Advice {
   const { definition, faults, primary, plan, syncState, withoutPrimary = [] } = seen;
-  const { name, legs } = definition;
-  const { offline } = legs[leg] as LegDefinition;
-  const clear = command`mirrorctl leg clear ${name} ${wordForLeg(legs, leg)}`;
-  const choose = command`mirrorctl activate ${name} --source LEG --detach`;
-  // A change is refused while the activation after it would be.
-  const refusal = !plan.ok && plan.error.code === 'LEG_CHANGED' ? plan.error : null;
-  if (offline !== undefined)
-    return isClearRefused(seen)
-      ? null
-      : actionForOfflineLeg(
-          placeOf(definition, leg, syncState),
-          null,
-          faults[leg]?.isGone === true,
-        );
+  const place = placeOf(definition, leg, syncState);
+  if (definition.legs[leg]?.offline !== undefined)
+    return actionForOfflineLeg(place, null, faults[leg]?.isGone === true);
+  const choose = commandTo.activate(definition.name, { source: ANY_LEG });
   if (seen.changedLegs.includes(leg)) {
     return hasUsablePrimary(seen)
-      ? [step('to overwrite it: ', clear)]
+      ? [step('to overwrite it: ', commandToClear(place))]
       : [step('to continue with one leg as it is: ', choose)];
   }
-  const other = refusal?.advice ?? replaceIfPossible(seen, leg);
-  const isOnlySource = leg === primary && refusal === null && faults.includes(null);
+  const hasOwnWay = !plan.ok && plan.error.code === 'LEG_CHANGED';
+  const isOnlySource = leg === primary && !hasOwnWay && faults.includes(null);
   const anyLeg = isOnlySource ? [step('to give up what only it has: ', choose)] : [];
-  const last = withoutPrimary.length > 0 ? withoutPrimary : anyLeg;
-  return [...restoreOrReplace(seen, leg, other), ...last];
+  return [
+    ...restoreOrReplace(seen, place, leg),
+    ...(withoutPrimary.length > 0 ? withoutPrimary : anyLeg),
+  ];
 }
 
-/** `other`: the way on without the leg. */
-function restoreOrReplace(seen: InactiveObservation, leg: number, other: Advice): Advice {
-  const { definition, faults, syncState } = seen;
-  const place = placeOf(definition, leg, syncState);
-  if (faults[leg]?.code === 'failed' && !awaitsSource(seen)) {
+function restoreOrReplace(seen: InactiveObservation, place: LegPlace, leg: number): Advice {
+  const { mirror, path } = place;
+  const code = seen.faults[leg]?.code;
+  if (code === 'too-old') return [UPGRADE_SERVER];
+  if (code === 'failed' && seen.plan.ok) {
     // Only samples of it have failed, so it may still have data that no other leg has.
-    const activate = command`mirrorctl activate ${definition.name} --detach`;
-    const isOnlyCopy = seen.plan.ok && leg === seen.primary && place.isIrreplaceable;
-    const rescue = isOnlyCopy ? [step('to copy what it can still read: ', activate)] : [];
-    return [...actionForDeadDisk(place), ...rescue];
+    const isOnlyCopy = leg === seen.primary && place.isIrreplaceable;
+    const rescue = step('to copy what it can still read: ', commandTo.activate(mirror));
+    return [...actionForDeadDisk(place), ...(isOnlyCopy ? [rescue] : [])];
   }
-  if (faults[leg]?.code === 'too-old') return [UPGRADE_SERVER];
   // The mirror waits for the leg, so say what there is to restore.
-  const isAwaited = seen.needed?.legs.includes(leg) && faults[leg]?.code === 'unreachable';
-  const restore = isAwaited
-    ? step(`check the server of ${quoted(place.path)}, and the network`)
-    : step(`restore ${quoted(place.path)}`);
-  const isNew = (one: Advice[number]): boolean => !other.some((had) => isDeepStrictEqual(had, one));
-  return [restore, ...other, ...actionIfMoved(definition.name).filter(isNew)];
-}
-
-/** The activation is refused until the administrator names a leg. */
-const awaitsSource = ({ plan }: InactiveObservation): boolean =>
-  !plan.ok && ['LEG_CHANGED', 'CONFIRMATION_NEEDED'].includes(plan.error.code);
-
-function isClearRefused(seen: InactiveObservation): boolean {
-  const { plan } = seen;
-  return (!plan.ok && isEtcdAway(plan.error)) || awaitsSource(seen);
-}
-
-/** A source that is not recognized cannot fill a replacement. */
-function replaceIfPossible(
-  { definition, plan, syncState }: InactiveObservation,
-  leg: number,
-): Advice {
-  if (!plan.ok && plan.error.code === 'CONFIRMATION_NEEDED') return plan.error.advice;
-  return orReplace(placeOf(definition, leg, syncState));
+  const restore =
+    seen.needed?.legs.includes(leg) && code === 'unreachable'
+      ? step(`check the server of ${quoted(path)}, and the network`)
+      : step(`restore ${quoted(path)}`);
+  return [restore, step('to replace it: ', commandToReplace(place)), ...actionIfMoved(mirror)];
 }
 
 /** Null: no remote leg is known to have lost its connection. */
@@ -429,11 +381,11 @@ export function mismatchAttention(seen: Observation): Attention | null {
     status: `the legs differ in ${formatAmount(regions, definition)}, which are read from ${source}${formatFindings(seen)}`,
     action: [
       ...(hasSums && mayRepairDecide(seen)
-        ? [step('to repair what checksums decide: ', command`mirrorctl check ${name} --repair`)]
+        ? [step('to repair what checksums decide: ', commandTo.check(name, { repair: true }))]
         : []),
       actionToChooseLeg(name, limit),
-      step('to see where they differ: ', command`mirrorctl check ${name} --list`),
-      actionToLook(seen, 'the version of a leg', command`LEG`),
+      step('to see where they differ: ', commandTo.check(name, { list: true })),
+      actionToLook(seen, 'the version of a leg', ANY_LEG),
     ],
   });
 }
@@ -457,19 +409,17 @@ export function uncomparedAttention(seen: Observation): Attention {
       ? 'another computer may have written to a disk while it was away, so the next activation compares the legs'
       : `the legs are not compared yet in ${formatAmount(regions, definition)}`;
   if (source === 'daemon' && check?.state === 'running') return { status, action: [] };
-  const next =
-    source === 'store'
-      ? command`mirrorctl activate ${name} --detach`
-      : command`mirrorctl check ${name}`;
+  const next = source === 'store' ? commandTo.activate(name) : commandTo.check(name);
   return { status, action: [step('', next)] };
 }
 
 export function damageAttention(seen: Observation): ProblemText | null {
-  const uncounted = formatUncounted(seen.damage.legs);
+  const damaged = withoutOutgoingLegs(seen);
+  const uncounted = formatUncounted(damaged.legs);
   const repair =
     uncounted === '' ? null : { status: '', action: [actionToRepair(seen.definition.name)] };
-  const found = activateIfLegIsGone(seen, adviseOnDamage(seen.damage) ?? repair);
-  const [leg, ...others] = seen.damage.legs.flatMap(({ isOnline, damage }, index) =>
+  const found = activateIfLegIsGone(seen, adviseOnDamage(damaged) ?? repair);
+  const [leg, ...others] = damaged.legs.flatMap(({ isOnline, damage }, index) =>
     isOnline && (namesBytes(damage) || isWidelyCorrupt(damage)) ? [index] : [],
   );
   const headline = others.length === 0 ? undefined : `${others.length + 1} legs are damaged`;
@@ -478,6 +428,31 @@ export function damageAttention(seen: Observation): ProblemText | null {
   const short = seen.damage.hasSums ? {} : { step: 'repair it from another leg' };
   const status = [found.status, uncounted].filter((text) => text !== '').join('; ');
   return { ...short, status, action, headline, leg };
+}
+
+/**
+ * A leg that is being replaced needs no repair while its successor is filled from legs that have its damaged
+ * bytes. If it outlasts that copy and a repair does not help, it can be given up.
+ */
+function withoutOutgoingLegs(seen: Observation): DamagedMirror {
+  const { definition, damage } = seen;
+  const isLeaving = (leg: number): boolean => definition.legs[leg]?.stage === 'leaving';
+  const staying = damage.legs.filter(({ isOnline }, leg) => isOnline && !isLeaving(leg));
+  const legs = damage.legs.map((copy, leg) => {
+    const isFilling = isLeaving(leg) && !syncStateOf(seen).inSync.includes(legIndex(leg + 1));
+    const isSpared = isFilling && withoutSureCopy(namedBytes(copy.damage), staying).length === 0;
+    return isSpared ? { ...copy, damage: NO_DAMAGE } : copy;
+  });
+  const stopsHealingIn = (some: DamagedMirror['legs']): boolean =>
+    some.some((one) => stopsHealing(one.damage));
+  const isCauseOutgoing = stopsHealingIn(damage.legs) && !stopsHealingIn(legs);
+  const rest = { ...damage, legs, isHealingStopped: damage.isHealingStopped && !isCauseOutgoing };
+  const leaving = legs.findIndex((copy, leg) => isLeaving(leg) && namesBytes(copy.damage));
+  if (seen.source === 'store' || leaving < 0) return rest;
+  return {
+    ...rest,
+    afterRepair: actionToGiveUp(damage.name, wordForLeg(definition.legs, leaving)),
+  };
 }
 
 /** For the first leg that is still wrong where the last repair had the right data for it. */
@@ -500,7 +475,7 @@ function activateIfLegIsGone(seen: Observation, repair: Attention | null): Atten
   if (repair === null || !isGone) return repair;
   return {
     ...repair,
-    action: [step('', command`mirrorctl activate ${seen.definition.name} --detach`)],
+    action: [step('', commandTo.activate(seen.definition.name))],
   };
 }
 
@@ -510,9 +485,7 @@ function describeLook({ definition, primary }: ActiveObservation): ProblemText {
   return {
     status: `only leg ${leg.path} is read, as --source has asked; the others may have newer data`,
     headline: 'Only one leg is shown',
-    action: [
-      step('when you have looked at it: ', command`mirrorctl deactivate ${definition.name}`),
-    ],
+    action: [step('when you have looked at it: ', commandTo.deactivate(definition.name))],
   };
 }
 
@@ -525,13 +498,13 @@ export function recoveryAttention(seen: ActiveObservation): ProblemText | null {
     return {
       status: `${outOfSync}; a read-only mirror is not recovered`,
       headline: 'The legs are not in sync',
-      action: [step('', ...allowWrites(seen.definition))],
+      action: [step('', ...restartWith(name, { readWrite: true }))],
       step: 'nothing is copied while the mirror is read-only',
     };
   }
   if (seen.engine.recovery.paused) {
     const status = `${outOfSync}; recovery is paused`;
-    const action = [step('', command`mirrorctl recovery resume ${name}`)];
+    const action = [step('', commandTo.resume(name))];
     return { status, action, headline: 'Recovery is paused', step: 'resume the recovery' };
   }
   const leaving = legs.findIndex(({ stage }) => stage === 'leaving');
@@ -561,7 +534,7 @@ export function freeSpaceAttention(seen: Observation): ProblemText {
   if (seen.source === 'store' || seen.readOnly)
     return { status, action: [], headline: 'Only free space may differ' };
   if (!seen.engine.recovery.paused) return { status: `${status}, recovery is running`, action: [] };
-  const action = [step('', command`mirrorctl recovery resume ${definition.name}`)];
+  const action = [step('', commandTo.resume(definition.name))];
   return { status: `${status}; recovery is paused`, action, headline: 'Recovery is paused' };
 }
 
@@ -574,12 +547,7 @@ export function plannedCopyAttention(seen: InactiveObservation): ProblemText | n
   if (seen.readOnly) {
     return {
       status: `read-only: ${amount} are out of sync and read from ${sourcePath} only: ${reason}`,
-      action: [
-        step(
-          'to copy them: ',
-          command`mirrorctl activate ${definition.name} --read-write --detach`,
-        ),
-      ],
+      action: [step('to copy them: ', commandTo.activate(definition.name, { readWrite: true }))],
     };
   }
   const [leg] = seen.contestedLegs ?? [];
@@ -600,7 +568,7 @@ export function plannedCopyAttention(seen: InactiveObservation): ProblemText | n
   return {
     headline: hasCrashed(seen) ? CRASHED : undefined,
     status: next,
-    action: [step('', command`mirrorctl activate ${definition.name} --detach`)],
+    action: [step('', commandTo.activate(definition.name))],
   };
 }
 
@@ -611,16 +579,10 @@ function actionToChooseVersion(name: string, primary: string, leg: string): Advi
   return [
     step(
       'to look at the version of the leg, until you deactivate the mirror: ',
-      command`mirrorctl activate ${name} --read-only --source ${leg} --detach`,
+      commandTo.activate(name, { readOnly: true, source: leg }),
     ),
-    step(
-      'to keep the version of the mirror: ',
-      command`mirrorctl activate ${name} --source ${primary} --detach`,
-    ),
-    step(
-      'to keep the version of the leg: ',
-      command`mirrorctl activate ${name} --source ${leg} --detach`,
-    ),
+    step('to keep the version of the mirror: ', commandTo.activate(name, { source: primary })),
+    step('to keep the version of the leg: ', commandTo.activate(name, { source: leg })),
   ];
 }
 
@@ -633,11 +595,11 @@ export function loneLegAttention(seen: Observation): ProblemText {
   const { name } = seen.definition;
   const status = 'the mirror has gone on with only one of its legs';
   const action = [
-    step('to add a leg: ', command`mirrorctl leg add ${name} NEW`),
+    step('to add a leg: ', commandTo.add(name)),
     step('to accept one copy: ', command`mirrorctl acknowledge ${name}`),
   ];
   if (seen.source === 'daemon' || !hasCrashed(seen)) return { status, action };
-  const activate = step('', command`mirrorctl activate ${name} --detach`);
+  const activate = step('', commandTo.activate(name));
   return { headline: CRASHED, status, action: [activate, ...action] };
 }
 
@@ -672,7 +634,7 @@ export function healedAttention(seen: ActiveObservation): ProblemText | null {
   const lookForMore =
     activity === 'checking'
       ? step('wait for the check that is running')
-      : step('to look for more now: ', command`mirrorctl check ${definition.name}`);
+      : step('to look for more now: ', commandTo.check(definition.name));
   const first = isUnchecked ? [lookForMore] : [];
   if (counts.length > 1 && !counts.includes(0)) {
     const each = counts.map((one, leg) => `${formatCount(one)} on ${definition.legs[leg]?.path}`);
@@ -705,39 +667,6 @@ export function slowLegAttention({ definition, engine }: ActiveObservation): Pro
     action: [step('check its disk or connection'), ...orReplace(place)],
     leg: index,
   };
-}
-
-const allowWrites = ({ name }: MirrorDefinition): CommandWords[] =>
-  restartWith(name, command`--read-write`);
-
-/** Adds the steps without which the mirror, as it is now, would refuse the advised commands. */
-export function withPreparation(seen: Observation, attention: Attention): Attention {
-  const { definition, readOnly, check } = seen;
-  const { name, log } = definition;
-  const precede = (start: CommandWords, preparation: CommandWords): Attention => ({
-    ...attention,
-    action: attention.action.map((way) => ({
-      ...way,
-      commands: way.commands.flatMap((one) =>
-        startsWith(one, start) ? [preparation, one] : [one],
-      ),
-    })),
-  });
-  if (seen.source === 'store') {
-    const activate = command`mirrorctl activate ${name} --detach`;
-    if (readOnly) return whileReadOnly(attention, [[...activate, '--read-write']]);
-    // Only a daemon compares the legs of a mirror whose log is in etcd.
-    return log.type === 'etcd' ? precede(command`mirrorctl check`, activate) : attention;
-  }
-  if (readOnly) return whileReadOnly(attention, allowWrites(definition));
-  if (check?.state !== 'running') return attention;
-  // A running check refuses a repair. The mirror is not idle while recovery waits for that repair.
-  // And it is idle already while the check waits for a leg.
-  const mustStop = seen.engine.recovery.regionsLeft > 0 || seen.engine.check.waitsFor === 'leg';
-  const end = mustStop
-    ? command`mirrorctl check ${name} --stop`
-    : command`mirrorctl wait ${name} --until idle`;
-  return precede(command`mirrorctl check ${name} --repair`, end);
 }
 
 /** Injected faults are always mentioned, because such a mirror must not be used for real data. */

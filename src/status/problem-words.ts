@@ -60,7 +60,7 @@ interface ProblemWords {
   readonly headline: string;
   /** Stands in for the first step of the advice, if there is none or it does not fit into a line. */
   readonly step: string;
-  /** The advice is shown as it is, without `withPreparation`. */
+  /** The advice is not about the data, so it gets no way to a backup. */
   readonly keepsAdvice?: true;
   readonly describe: Describe<Observation>;
 }

@@ -6,6 +6,7 @@
 import { lstatSync } from 'node:fs';
 import { step } from '../core/advice.ts';
 import { attempt, MirrorError, tryOrNull } from '../core/errors.ts';
+import { restartWith } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { readCheckFile } from '../state-dir/check-file.ts';
@@ -14,7 +15,6 @@ import { readText } from '../state-dir/json-file.ts';
 import { type FileKind, filePath, type StatePaths } from '../state-dir/paths.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
 import { readStateFile } from '../state-dir/state-file.ts';
-import { restartWith } from './leg-problem.ts';
 
 type FindError = (paths: StatePaths, definition: MirrorDefinition) => MirrorError | null;
 
@@ -33,7 +33,7 @@ const ofStateFile: FindError = (paths, definition) => {
   const read = readStateFile(paths, definition);
   if (log.type === 'etcd' || (read.ok && (read.value !== null || hasRun !== true))) return null;
   const path = filePath(paths, name, 'stateFile');
-  const hint = [step('a deactivation writes it again: ', ...restartWith(name, []))];
+  const hint = [step('a deactivation writes it again: ', ...restartWith(name))];
   const message = read.ok ? `the state file ${path} is missing` : read.error.message;
   return new MirrorError('REGISTRY_INVALID', message, { path }, hint);
 };

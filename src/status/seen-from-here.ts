@@ -3,7 +3,8 @@
  * activation that waits, and obstacles to alerts and backups.
  */
 
-import { type Advice, command, type Step, startsWith, step } from '../core/advice.ts';
+import { type Advice, type Step, step } from '../core/advice.ts';
+import { type Operation, operationsIn } from '../core/operation.ts';
 import { healthWith } from '../schema/status/diagnosis.ts';
 import type { MirrorStatus, WaitingActivation } from '../schema/status/mirror-status.ts';
 import type { StatePaths } from '../state-dir/paths.ts';
@@ -44,14 +45,21 @@ function withObstacles(paths: StatePaths, status: MirrorStatus): MirrorStatus {
   return obstacles.length === 0 ? status : { ...status, obstacles };
 }
 
+const isPlainActivation = ({
+  verb,
+  source,
+  degraded,
+  readOnly,
+  readWrite,
+  initLog,
+  acceptLog,
+}: Operation): boolean =>
+  verb === 'activate' && !(source ?? degraded ?? readOnly ?? readWrite ?? initLog ?? acceptLog);
+
 /** A second activation would be refused, so the advice of the one that waits takes its place. */
-function withoutActivation(
-  { name, advice }: MirrorStatus,
-  waiting: WaitingActivation | null,
-): Advice {
-  const activation = command`mirrorctl activate ${name} --detach`;
-  const activates = ({ commands }: Step): boolean =>
-    commands.length === 1 && commands.every((words) => startsWith(words, activation));
+function withoutActivation({ advice }: MirrorStatus, waiting: WaitingActivation | null): Advice {
+  const activates = (way: Step): boolean =>
+    way.commands.length === 1 && operationsIn(way).some(isPlainActivation);
   if (waiting === null || !advice.some(activates)) return advice;
   const wait = step('the activation on this machine continues by itself');
   return advice.flatMap((one): Advice => (activates(one) ? [...waiting.advice, wait] : [one]));

@@ -1,15 +1,18 @@
 import { expect, test } from 'vitest';
-import { command, formatAdvice, step, toAdvice } from '../../src/core/advice.ts';
+import { type Advice, command, formatAdvice, step } from '../../src/core/advice.ts';
 import { describeAdvice } from '../../src/schema/status/advice-step.ts';
 import { withServiceCommands } from '../../src/state-dir/service-unit.ts';
 
 const serviceOf = (name: string) =>
   name === 'm-1' ? { unit: 'mirrorctl@m-1', isBypassed: false, degraded: 'no' } : null;
-const reword = (text: string) => formatAdvice(withServiceCommands(toAdvice(text), serviceOf));
+function adviceOf(line: string): Advice {
+  const word = (one: string) => (one === 'LEG' ? { placeholder: one } : one);
+  return [step('', ...line.split(' && ').map((one) => one.split(' ').map(word)))];
+}
+const reword = (line: string) => formatAdvice(withServiceCommands(adviceOf(line), serviceOf));
 
 test.each([
   ['mirrorctl activate m-1', 'systemctl start mirrorctl@m-1'],
-  ['to start: mirrorctl activate m-1 --detach; or', 'to start: systemctl start mirrorctl@m-1; or'],
   [
     'mirrorctl activate m-1 --detach && mirrorctl check m-1',
     'systemctl start mirrorctl@m-1 && mirrorctl check m-1',
@@ -32,7 +35,8 @@ test.each([
   ],
 ])('with an enabled service, `%s` becomes `%s`', (advice, reworded) => {
   expect(reword(advice)).toBe(reworded);
-  expect(reword(reworded)).toBe(reworded);
+  const once = withServiceCommands(adviceOf(advice), serviceOf);
+  expect(withServiceCommands(once, serviceOf)).toBe(once);
 });
 
 test.each([
@@ -74,7 +78,7 @@ test('a step that uses systemctl is no command of mirrorctl, and the other steps
   const reworded = withServiceCommands(advice, serviceOf);
   expect(reworded.slice(0, 2)).toEqual(advice.slice(0, 2));
   expect(describeAdvice(reworded)[2]).toMatchObject({
-    text: reword('or: mirrorctl activate m-1 --source LEG --detach'),
+    text: `or: ${reword('mirrorctl activate m-1 --source LEG --detach')}`,
     command: null,
   });
   expect(reworded[2]?.commands[1]).toContainEqual({ placeholder: 'LEG' });

@@ -1,10 +1,10 @@
 /** The advice that follows from the records of damage. */
 
 import { expect, test } from 'vitest';
-import { command, formatAdvice, step } from '../../src/core/advice.ts';
+import { formatAdvice, step } from '../../src/core/advice.ts';
 import type { LegDamage } from '../../src/schema/damage-record.ts';
 import { NO_DAMAGE } from '../../src/schema/damage-record.ts';
-import { adviseOnDamage, whileLegIsAway, whileReadOnly } from '../../src/status/damage-advice.ts';
+import { adviseOnDamage, whileLegIsAway } from '../../src/status/damage-advice.ts';
 import { adviseOnHeldLeg } from '../../src/status/held-legs.ts';
 import { actionForOfflineLeg } from '../../src/status/leg-problem.ts';
 
@@ -82,16 +82,6 @@ test('bad sectors are named, and repaired from the other leg', () => {
     status: 'bad sectors that are not rewritten: within 4 KiB at bytes 0-4095 on 1.img',
     action: REPAIR,
   });
-});
-
-test('a read-only mirror is made writable before it is repaired', () => {
-  const restore = step("restore '/a; mirrorctl leg b'");
-  const repair = step('to repair: ', command`mirrorctl check m --repair`);
-  const { action } = whileReadOnly({ status: '', action: [restore, repair] }, [['allow']]);
-  expect(action).toEqual([
-    restore,
-    step('to change or repair it, allow writes first: ', ['allow']),
-  ]);
 });
 
 /** The end of the replacement of leg 1 gives its index, and the following ones, to other legs. */

@@ -14,6 +14,7 @@ import {
   MirrorError,
   tryOrNull,
 } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { printable, quoted } from '../../core/printable.ts';
 import { formatBytes, formatDuration, formatRegions } from '../../core/sizes.ts';
 import type { ChangePlan, PlannedLeg } from '../../daemon/control/protocol/change-plan.ts';
@@ -206,7 +207,7 @@ function refuseOneLeg({ canAsk }: Environment, flags: Flags, planned: PlannedMir
   if (change.change !== 'removeLeg' || plan.loss === null || canAsk || flags.has('yes')) return;
   const leg = findLegIndex(definition, change.leg);
   const word = typedName(definition.legs, leg) ?? leg;
-  const replace = command`mirrorctl leg replace ${definition.name} ${word} NEW`;
+  const replace = commandTo.replace(definition.name, String(word));
   const canReplace = keepsOneLeg(plan.legs) && definition.legs[leg]?.stage !== 'leaving';
   const hint = [confirm(), ...(canReplace ? [step('to replace it: ', replace)] : [])];
   throw new MirrorError('LEG_NEEDED', plan.loss, { path: change.leg.path }, hint);

@@ -13,7 +13,7 @@
  * caller says which legs are in sync. It asks the engine, or the state file if the mirror is inactive.
  */
 
-import { type Advice, command, step } from '../../core/advice.ts';
+import { type Advice, step } from '../../core/advice.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
 import type { ValueOf } from '../../core/json-reader.ts';
 import {
@@ -27,6 +27,7 @@ import {
   tagged,
   text,
 } from '../../core/json-reader.ts';
+import { commandTo } from '../../core/operation.ts';
 import {
   hasTooManyRegions,
   RegionGeometry,
@@ -423,7 +424,7 @@ function syncHint(
   const offline = wanted.find((leg) => !online.includes(leg));
   return offline === undefined
     ? [step('wait until it is in sync: ', commandToAwaitCopy(definition, works))]
-    : [step('bring it online: ', command`mirrorctl leg clear ${name} ${offline}`)];
+    : [step('bring it online: ', commandTo.clear(name, String(offline)))];
 }
 
 function fixedPrimary({ path }: LegPlace): MirrorError {

@@ -2,6 +2,7 @@
 
 import { type Advice, type CommandWords, command, step } from '../../core/advice.ts';
 import { attempt } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import { byteCount } from '../../core/units.ts';
 import { formatPlace } from '../../schema/definition.ts';
@@ -41,7 +42,7 @@ export function adviseOnFork(name: string, sides: readonly Side[]): Advice {
   return sides.map((side) => {
     const newest = newestOf(side);
     if (side.isRecorded) {
-      const activate = command`mirrorctl activate ${name} --source ${newest} --detach`;
+      const activate = commandTo.activate(name, { source: newest });
       return step(`to go on with ${quoted(newest)}, and overwrite the other legs: `, activate);
     }
     const sentence = `to go on with ${quoted(newest)}, and add the other legs later: `;

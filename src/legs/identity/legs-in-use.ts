@@ -7,6 +7,7 @@ import { adviseFurtherLeg } from '../../cluster/setup/leg-advice.ts';
 import { type Advice, command, step } from '../../core/advice.ts';
 import type { DeviceExtent } from '../../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { byteCount } from '../../core/units.ts';
 import { findOverlap } from '../../io/identity/device-identity.ts';
 import {
@@ -67,14 +68,14 @@ export async function refuseLegsInUse(paths: StatePaths, definition: Devices): P
 function waysToFree(paths: StatePaths, used: RangeInUse, wanted: Devices): Advice {
   const { name, legs, log } = used.mirror;
   const place = formatPlace({ path: used.path, offsetBytes: byteCount(used.offsetBytes) });
-  const stop = findDaemon(paths, name) === null ? [] : [command`mirrorctl deactivate ${name}`];
-  const removeLeg = command`mirrorctl leg remove ${name} ${place}`;
+  const stop = findDaemon(paths, name) === null ? [] : [commandTo.deactivate(name)];
+  const removeLeg = commandTo.remove(name, place);
   if (used.role === 'spare') return [step('to free it: ', removeLeg)];
   // Other machines need the log in etcd.
   const remove = command`mirrorctl remove ${name} ${log.type === 'etcd' ? ['--keep-log'] : []}`;
   const giveUp = step(`if ${name} is no longer needed: `, ...stop, remove);
   if (used.role === 'log') return [giveUp];
-  const replace = command`mirrorctl leg replace ${name} ${place} NEW`;
+  const replace = commandTo.replace(name, place);
   if (legs.length === 1) return [step('to free it, move its data: ', replace), giveUp];
   const staying = usedRanges(used.mirror).filter(
     (range) => range.role === 'leg' && !usedRanges(wanted).some((one) => overlaps(one, range)),

@@ -5,8 +5,9 @@
 
 import fs from 'node:fs';
 import { dirname } from 'node:path';
-import { command, step } from '../../core/advice.ts';
+import { step } from '../../core/advice.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import { compareMedia, isWeakIdentity } from '../../engine/identity/judge-leg.ts';
@@ -46,7 +47,7 @@ export function findLostLog(
   if (log.type !== 'disk' || !isApart(paths, log.path) || isSilent(log.path)) return null;
   const wayOn = step(
     `to go on with a new log in ${quoted(filePath(paths, name, 'defaultLog'))}, and copy every region: `,
-    command`mirrorctl activate ${name} --init-log --detach`,
+    commandTo.activate(name, { initLog: true }),
   );
   const reconnect = step('or connect the disk of the log again, under its old name');
   const read = attempt(() => readStart(definition, log.path));

@@ -28,7 +28,6 @@ import {
   text,
   type ValueOf,
 } from '../../core/json-reader.ts';
-import { quoted } from '../../core/printable.ts';
 import { tooOldProcess } from '../../core/release.ts';
 import { ATTACH_MS_MAX, SERVER_CALL_MS_MAX } from '../../core/time-limits.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
@@ -452,6 +451,8 @@ function unreachable(uri: string, cause: Error): MirrorError {
     return new MirrorError('LEG_UNREACHABLE', message, facts, cause.advice, cause);
   }
   const wall = 'port' in parseNbdUri(uri).address ? ' and its port is open in the firewall' : '';
-  const hint = `check the address, and that the server is running${wall}: nbdinfo ${quoted(uri)}`;
+  const hint = [
+    step(`check the address, and that the server is running${wall}: `, command`nbdinfo ${uri}`),
+  ];
   return new MirrorError('LEG_UNREACHABLE', message, facts, hint, cause);
 }

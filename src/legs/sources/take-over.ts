@@ -16,6 +16,7 @@ import path from 'node:path';
 import { type Advice, type CommandWords, command, formatStep, step } from '../../core/advice.ts';
 import { endOf } from '../../core/byte-ranges.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
 import { LABEL_SLOT, newLabelSlot } from '../../io/identity/label-slot.ts';
@@ -205,10 +206,7 @@ function refuseChanged(
     'to begin again, remove the mirror, and repeat the command that has defined it: ',
     command`mirrorctl remove ${name}`,
   );
-  const without = step(
-    'to go on without it: ',
-    command`mirrorctl leg remove ${name} ${formatPlace(leg)}`,
-  );
+  const without = step('to go on without it: ', commandTo.remove(name, formatPlace(leg)));
   const message = `${leg.path} is not as it was when it became a leg of ${name}: ${cause}`;
   // After an interruption, md assembles the members that it still recognizes.
   const withIt = step(

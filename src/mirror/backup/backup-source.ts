@@ -12,6 +12,7 @@ import {
 } from '../../backup/freeze/freeze-commands.ts';
 import { command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { findMountPointsAbove } from '../../daemon/attach/attached-use.ts';
 import { deviceNumber, identityAt, statOf } from '../../io/identity/device-identity.ts';
 import { disksHolding, namesIn } from '../../io/open/device-holders.ts';
@@ -56,7 +57,7 @@ export function findBackupSource(
   }
   admitByFiles('makeBackup', paths, name);
   if (!mirror.isActiveHere()) {
-    const hint = [step('', command`mirrorctl activate ${name} --detach`)];
+    const hint = [step('', commandTo.activate(name))];
     throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, facts, hint);
   }
   // The end of the last login deletes the first one.

@@ -13,6 +13,7 @@ import { findLoss } from '../../backup/plan-backup.ts';
 import { BASE } from '../../backup/qcow2-format.ts';
 import { type Advice, command, step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import { lockFile } from '../../io/open/file-locks.ts';
 import { LARGER_FILES, openNameless } from '../../io/open/file-size-limit.ts';
@@ -79,7 +80,7 @@ const invalid = (why: string, hint: string | Advice): MirrorError =>
 
 function adviseConfirming(mirror: MirrorAccess, place: string): Advice {
   const { name } = mirror;
-  const activate = mirror.isActiveHere() ? [] : [command`mirrorctl activate ${name} --detach`];
+  const activate = mirror.isActiveHere() ? [] : [commandTo.activate(name)];
   const confirm = command`mirrorctl backup create ${name} ${place} --yes`;
   const on = command`mirrorctl set ${name} backups=on`;
   return [

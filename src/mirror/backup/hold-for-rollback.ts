@@ -8,6 +8,7 @@
 
 import { command, retry, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { every, pollUntil } from '../../io/timers.ts';
 import { readAttachment } from '../../state-dir/attachment-file.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
@@ -31,7 +32,7 @@ export async function refuseOtherMachines(
   const { name } = mirror;
   const { isInSharedUse, otherHost: host } = await shared.readShared();
   if (isInSharedUse) {
-    const stop = step('first, on each machine: ', command`mirrorctl deactivate ${name}`);
+    const stop = step('first, on each machine: ', commandTo.deactivate(name));
     throw cannotRollBack(name, 'MIRROR_ACTIVE', 'it is in shared use', stop);
   }
   if (host !== null) {

@@ -36,6 +36,7 @@ import {
   withoutBytes,
 } from '../../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { areZeroes } from '../../io/block-digests.ts';
 import { pollUntil } from '../../io/timers.ts';
@@ -164,9 +165,9 @@ async function refuseUnready(
   const { paths, name } = mirror;
   const backup = [directory, ...(at === null ? [] : ['--at', at])];
   refuseAttached(paths, name);
-  const stop = mirror.isActiveHere() ? [command`mirrorctl deactivate ${name}`] : [];
+  const stop = mirror.isActiveHere() ? [commandTo.deactivate(name)] : [];
   if (definition.readOnly) {
-    const allow = command`mirrorctl activate ${name} --read-write --detach`;
+    const allow = commandTo.activate(name, { readWrite: true });
     throw cannotRollBack(name, 'USAGE', 'it is read-only', step('', ...stop, allow));
   }
   if (stop.length === 0) return;
@@ -186,11 +187,11 @@ async function refuseUnreadyShared(
 ): Promise<void> {
   const { paths, name } = mirror;
   if (newLeg !== null) {
-    const replace = step('instead: ', command`mirrorctl leg replace ${name} LEG NEW`);
+    const replace = step('instead: ', commandTo.replace(name, ANY_LEG));
     throw cannotRollBack(name, 'USAGE', 'with a log in etcd it takes no --new-leg', replace);
   }
   if (definition.readOnly) {
-    const allow = command`mirrorctl activate ${name} --read-write --detach`;
+    const allow = commandTo.activate(name, { readWrite: true });
     throw cannotRollBack(name, 'USAGE', 'it is read-only', step('', allow));
   }
   if (readAttachment(paths, name)?.units === undefined) refuseAttached(paths, name);

@@ -5,6 +5,7 @@
 
 import { type Advice, command, retry, step } from '../../core/advice.ts';
 import { expected, MirrorError, type MirrorErrorCode } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { byteCount, legIndex } from '../../core/units.ts';
 import { hasOnlyName } from '../../engine/identity/taken-legs.ts';
 import { findBackupLoss } from '../../io/identity/backup-files.ts';
@@ -76,7 +77,7 @@ export async function planStart(
 
 export function needlessLeg(name: string): MirrorError {
   const message = `--new-leg is for a mirror that has lost its legs, and ${name} has not`;
-  const replace = step('to replace a leg: ', command`mirrorctl leg replace ${name} LEG NEW`);
+  const replace = step('to replace a leg: ', commandTo.replace(name, ANY_LEG));
   return new MirrorError('USAGE', message, { mirror: name }, [step('omit it'), replace]);
 }
 

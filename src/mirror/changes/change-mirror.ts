@@ -9,6 +9,7 @@
 import fs, { rmSync } from 'node:fs';
 import { type Advice, command, step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError, tryOrNull } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { formatRegions } from '../../core/sizes.ts';
 import { type ByteCount, byteCount, legIndex } from '../../core/units.ts';
 import type { ChangePlan } from '../../daemon/control/protocol/change-plan.ts';
@@ -496,8 +497,8 @@ function refuseOtherLogDisk(
   if (readContent(log.path, LOG_START).kind === 'empty') return;
   const restart = step(
     'to go on with a new log in the state directory, and copy every region: ',
-    command`mirrorctl deactivate ${name}`,
-    command`mirrorctl activate ${name} --init-log --detach`,
+    commandTo.deactivate(name),
+    commandTo.activate(name, { initLog: true }),
   );
   throw lost.withHint([restart]);
 }

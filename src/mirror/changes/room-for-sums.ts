@@ -1,6 +1,8 @@
 /** Checks that the checksums of a new or growing mirror fit, and reserves their space. */
+
 import { type Advice, command, retry, step } from '../../core/advice.ts';
 import { attempt } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
 import {
   initialSettings,
@@ -64,10 +66,7 @@ export function planGrownSums(
   const { name } = grown;
   if (grown.log.type === 'etcd' || !wantsChecksums(paths, grown)) return NO_SUMS;
   const move = command`mirrorctl set ${name} checksums-dir=DIR`;
-  const restart = [
-    command`mirrorctl deactivate ${name}`,
-    command`mirrorctl activate ${name} --detach`,
-  ];
+  const restart = [commandTo.deactivate(name), commandTo.activate(name)];
   return planRoom(sumsPath(paths, name), grown, [
     step('to move them to another disk first: ', move, ...(isActive ? restart : [])),
     step('to do without them: ', command`mirrorctl set ${name} checksums=off`),

@@ -16,9 +16,10 @@
  * wins against the checksums in the regions that recovery copies.
  */
 
-import { command, step } from '../../core/advice.ts';
+import { step } from '../../core/advice.ts';
 import { NO_BYTES } from '../../core/byte-ranges.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { type LegIndex, legIndex } from '../../core/units.ts';
 import { type ActivationRequest, requestFromSettings } from '../../daemon/activation-request.ts';
@@ -291,9 +292,7 @@ function refuseRepair(facts: MirrorFacts, check: CheckOptions): void {
   const { name } = definition;
   if (definition.readOnly) {
     const message = `cannot repair ${name}: it is not active, and read-only`;
-    const hint = [
-      step('activate it first: ', command`mirrorctl activate ${name} --read-write --detach`),
-    ];
+    const hint = [step('activate it first: ', commandTo.activate(name, { readWrite: true }))];
     throw new MirrorError('ENGINE_UNREACHABLE', message, { mirror: name }, hint);
   }
   if (plan.ok || (check.repairFrom === null && touched)) return;

@@ -10,6 +10,7 @@
 import { command, step } from '../../core/advice.ts';
 import { between } from '../../core/byte-ranges.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { isRepair, isSameCheck, isUnfinished } from '../../daemon/check/check-recorder.ts';
 import { onlyFromPrimary } from '../../daemon/check/shared-repair.ts';
 import type { CheckRequest } from '../../daemon/control/protocol/messages.ts';
@@ -69,7 +70,7 @@ export class MirrorCheck {
   requireActive(subject: string): void {
     if (this.isActive) return;
     const { name: mirror } = this.definition;
-    const hint = [step('activate it first: ', command`mirrorctl activate ${mirror} --detach`)];
+    const hint = [step('activate it first: ', commandTo.activate(mirror))];
     throw new MirrorError('ENGINE_UNREACHABLE', `${subject} is not active`, { mirror }, hint);
   }
 

@@ -2,6 +2,7 @@
 
 import { command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { actionsToGetSums, actionToChooseLeg } from '../../status/damage-problem.ts';
 import { readCopies } from '../changes/find-last-copies.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -26,7 +27,7 @@ export async function refuseBlindRepair(mirror: MirrorAccess, check: MirrorCheck
   }
   const message = `cannot repair ${name}: its legs differ, and without checksums nothing shows which one is right`;
   const hint = [
-    step('to see which legs agree: ', command`mirrorctl check ${name} --list`),
+    step('to see which legs agree: ', commandTo.check(name, { list: true })),
     actionToChooseLeg(name),
     ...actionsToGetSums(check.definition),
   ];

@@ -12,10 +12,10 @@ import {
   command,
   retry,
   type Step,
-  startsWith,
   step,
 } from '../../core/advice.ts';
 import { expected, MirrorError, tryOrNull } from '../../core/errors.ts';
+import { commandTo, operationsIn } from '../../core/operation.ts';
 import { findMountsOf, isFuseFile } from '../../daemon/attach/attached-use.ts';
 import { findUser } from '../../daemon/attach/find-holder.ts';
 import type { MirrorChange } from '../../engine/changes/change-rules.ts';
@@ -58,8 +58,8 @@ export function planPause({ paths, name }: MirrorAccess): Pause | null {
 
 /** Puts the commands of the pause around each repair from a named leg. */
 export function withPause(mirror: MirrorAccess, advice: Advice): Advice {
-  const repair = command`mirrorctl check ${mirror.name} --repair --from`;
-  const repairs = ({ commands }: Step): boolean => commands.some((one) => startsWith(one, repair));
+  const repairs = (way: Step): boolean =>
+    operationsIn(way).some(({ repair, from }) => repair && from);
   const pause = advice.some(repairs) ? planPause(mirror) : null;
   if (pause === null) return advice;
   return advice.flatMap((way) => {
@@ -116,7 +116,7 @@ function adviseOnPause(mirror: MirrorAccess): Advice {
   const pause = planPause(mirror);
   if (pause === null) return [retry('stop, unmount or close what uses its device')];
   // An unmount would wait for the daemon.
-  const start = mirror.isActiveHere() ? [] : [command`mirrorctl activate ${mirror.name} --detach`];
+  const start = mirror.isActiveHere() ? [] : [commandTo.activate(mirror.name)];
   return [
     step('stop the programs that use it, and then: ', ...start, ...pause.before),
     step('repeat this command'),

@@ -1,6 +1,7 @@
 /** What to do in place of an `import` that a leg without a label prevents, as in a failover and its way back. */
 
 import { type Advice, command, step } from '../../core/advice.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import { byteCount, SECTOR_BYTES } from '../../core/units.ts';
 import { isWrittenByOthers } from '../../engine/identity/judge-leg.ts';
@@ -54,10 +55,10 @@ function adviseCreation(
 }
 
 function adviseSource(paths: StatePaths, name: string, source: LegDefinition | undefined): Advice {
-  const stop = findDaemon(paths, name) === null ? [] : [command`mirrorctl deactivate ${name}`];
-  const leg = source === undefined ? command`LEG` : formatPlace(source);
+  const stop = findDaemon(paths, name) === null ? [] : [commandTo.deactivate(name)];
+  const leg = source === undefined ? ANY_LEG : formatPlace(source);
   const kept = typeof leg === 'string' ? quoted(leg) : 'the leg that has the newest data';
-  const activate = command`mirrorctl activate ${name} --source ${leg} --detach`;
+  const activate = commandTo.activate(name, { source: leg });
   return [step(`to go on with ${kept}, and overwrite any other leg: `, ...stop, activate)];
 }
 

@@ -14,6 +14,7 @@ import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { command, formatStep, step } from '../../core/advice.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { SECTOR_BYTES } from '../../core/units.ts';
 import { KnownClients } from '../../daemon/known-clients.ts';
 import { isLongGone } from '../../engine/activation/label-order.ts';
@@ -94,13 +95,13 @@ export function refuseUpdate(
   }
   if (findDaemon(paths, name) !== null) {
     const message = `mirror ${name} already exists, and is active`;
-    const hint = [step('if other legs are newer, first: ', command`mirrorctl deactivate ${name}`)];
+    const hint = [step('if other legs are newer, first: ', commandTo.deactivate(name))];
     throw new MirrorError('MIRROR_EXISTS', message, facts, hint);
   }
   if (!sides.every((side) => isRecorded(stored, side))) return;
   const message = `mirror ${name} already exists, and is not older than these legs`;
   const hint = [
-    step('to use it: ', command`mirrorctl activate ${name} --detach`),
+    step('to use it: ', commandTo.activate(name)),
     step('to look for newer legs: ', command`mirrorctl scan`),
   ];
   throw new MirrorError('MIRROR_EXISTS', message, facts, hint);
@@ -315,7 +316,7 @@ function describeDropped(
     // Without its label, the old path may lead to another disk.
     const add =
       place === undefined
-        ? step('to add a leg: ', command`mirrorctl leg add ${name} NEW`)
+        ? step('to add a leg: ', commandTo.add(name))
         : step(
             'to add it again, which overwrites it: ',
             command`mirrorctl leg add ${name} ${place}`,

@@ -6,6 +6,7 @@
 import os from 'node:os';
 import { type Advice, type CommandWords, command, step, withRetriesAs } from '../../core/advice.ts';
 import { attempt, EXIT, expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { type Condition, conditionOf, withoutDaemon } from '../../daemon/events/alert-text.ts';
 import { Alerts } from '../../daemon/events/alerts.ts';
 import { EventHooks, HOOK_LIMITS } from '../../daemon/events/event-hooks.ts';
@@ -154,7 +155,7 @@ export async function reportFailedActivation(
 function adviseOnFailure({ paths, name }: MirrorAccess, error: MirrorError): Advice {
   const unit = findEnabledService(paths, name);
   if (unit !== null && error.code === 'CONFIRMATION_NEEDED')
-    return [step('to decide on a terminal: ', ...startWith(name, unit, []))];
+    return [step('to decide on a terminal: ', ...startWith(name, unit))];
   const needsTerminal = error.exitCode === EXIT.usage || error.advice.length === 0;
   const activate = (options: CommandWords): CommandWords =>
     command`mirrorctl activate ${name} ${options} --detach`;
@@ -307,7 +308,7 @@ function explainMissingDaemon(
   ];
   const action = [
     ...(obstacle?.advice ?? adviseOnStart(status)),
-    step('to end these alerts: ', command`mirrorctl deactivate ${name}`),
+    step('to end these alerts: ', commandTo.deactivate(name)),
   ];
   return withoutDaemon(cause.filter((text) => text !== '').join('; '), action, verdict);
 }
@@ -319,7 +320,7 @@ function withWayToStart(waiting: WaitingActivation, { advice }: ObservedStatus):
 
 function adviseOnStart({ name, advice }: ObservedStatus): Advice {
   if (needsOptionsToStart(advice)) return advice;
-  return [step('', command`mirrorctl activate ${name} --detach`)];
+  return [step('', commandTo.activate(name))];
 }
 
 async function sendIfDue(

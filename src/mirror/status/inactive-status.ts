@@ -4,9 +4,10 @@
  * A region counts as in sync if the next activation would not copy it.
  */
 
-import { command, step } from '../../core/advice.ts';
+import { step } from '../../core/advice.ts';
 import { type ByteRanges, bytesIn, withoutBytes } from '../../core/byte-ranges.ts';
 import { attempt, tryOrNull } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { legIndex } from '../../core/units.ts';
 import { withTakenPaths } from '../../daemon/disk-names.ts';
@@ -200,8 +201,8 @@ export function damagedMirrorIn(
 ): DamagedMirror {
   const { definition, primary } = facts;
   const { legs } = copiesIn(facts);
-  const activate = command`mirrorctl activate ${definition.name} --detach`;
-  // Only a daemon lists the bytes that no leg can read. With a log in etcd, `withPreparation` starts one.
+  const activate = commandTo.activate(definition.name);
+  // Only a daemon lists the bytes that no leg can read. With a log in etcd, the planner starts one.
   const needsDaemon = !facts.isShared && legs.some(({ damage }) => damage.unreadable.length > 0);
   return {
     ...definition,

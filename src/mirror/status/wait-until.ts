@@ -2,6 +2,7 @@
 
 import { expected } from '../../core/errors.ts';
 import { requireAnswer } from '../../daemon/control/client.ts';
+import { hasProblem } from '../../schema/status/diagnosis.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { findWeakness } from '../../status/redundancy.ts';
 import { seenFromHere } from '../../status/seen-from-here.ts';
@@ -16,8 +17,10 @@ export type WaitState = (typeof WAIT_STATES)[number];
 
 const CONDITIONS: Readonly<Record<WaitState, (status: MirrorStatus, waitedMs: number) => boolean>> =
   {
-    'in-sync': ({ inSyncRegions, regionCount, uncomparedRegions }) =>
-      inSyncRegions === regionCount && uncomparedRegions === 0,
+    'in-sync': (status) =>
+      status.inSyncRegions === status.regionCount &&
+      status.uncomparedRegions === 0 &&
+      !hasProblem(status, ['out-of-sync'], { ifUnknown: false }),
     // While the log is loaded again, the activity is that of the previous legs.
     idle: ({ activity, health, inSyncRegions }) =>
       activity === 'idle' && (inSyncRegions !== null || health === 'failed'),

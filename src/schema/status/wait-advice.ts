@@ -3,7 +3,8 @@
  * never return while recovery is paused, or while a leg is out that recovery cannot fill.
  */
 
-import { type CommandWords, command } from '../../core/advice.ts';
+import type { CommandWords } from '../../core/advice.ts';
+import { commandTo } from '../../core/operation.ts';
 import type { MirrorDefinition } from '../definition.ts';
 import type { MirrorStatus } from './mirror-status.ts';
 
@@ -11,12 +12,12 @@ type Definition = Pick<MirrorDefinition, 'name' | 'readOnly' | 'legs'>;
 type Status = Pick<MirrorStatus, 'active' | 'recovery' | 'legs'>;
 
 export const commandToActivate = ({ name, readOnly }: Definition): CommandWords =>
-  command`mirrorctl activate ${name} ${readOnly ? ['--read-write'] : []} --detach`;
+  commandTo.activate(name, { readWrite: readOnly });
 
 /** What must be done before recovery copies anything; empty if it does so already. */
 export function commandsToStartCopy(definition: Definition, status: Status): CommandWords[] {
   if (!status.active) return [commandToActivate(definition)];
-  return status.recovery.paused ? [command`mirrorctl recovery resume ${definition.name}`] : [];
+  return status.recovery.paused ? [commandTo.resume(definition.name)] : [];
 }
 
 /** `works`: for each leg, whether recovery can write to it. One that is being replaced needs no copy. */
@@ -25,7 +26,7 @@ export function commandToAwaitCopy(
   works: readonly boolean[],
 ): CommandWords {
   const hasLegOut = legs.some(({ stage }, leg) => !works[leg] && stage !== 'leaving');
-  return command`mirrorctl wait ${name} --until ${hasLegOut ? 'idle' : 'in-sync'}`;
+  return commandTo.wait(name, hasLegOut ? 'idle' : 'in-sync');
 }
 
 export function commandsToFinishCopy(definition: Definition, status: Status): CommandWords[] {

@@ -7,6 +7,7 @@ import { mirrorOf } from '../../cluster/rules/owner-name.ts';
 import { all, find, isAsIn, isMissing, key } from '../../cluster/rules/transaction.ts';
 import { command, retry, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { legIndex } from '../../core/units.ts';
 import { isOriginal } from '../../engine/identity/judge-leg.ts';
@@ -125,7 +126,7 @@ function refuseUsers(name: string, log: LogSummary): void {
   const hosts = new Set([...log.standbys(), ...active].map(hostOf));
   if (hosts.size === 0) return;
   const message = `${name} is active or stands by on ${[...hosts].join(', ')}`;
-  const hint = [step('there, on the standbys first: ', command`mirrorctl deactivate ${name}`)];
+  const hint = [step('there, on the standbys first: ', commandTo.deactivate(name))];
   throw new MirrorError('MIRROR_ACTIVE', message, { mirror: name }, hint);
 }
 

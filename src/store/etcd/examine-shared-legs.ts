@@ -11,6 +11,7 @@ import type { LogSummary } from '../../cluster/rules/log-summary.ts';
 import { clusterOf } from '../../cluster/setup/machine-files.ts';
 import { command, step } from '../../core/advice.ts';
 import { aboutLeg, MirrorError } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { isProved, type LegJudgement } from '../../engine/identity/judge-leg.ts';
 import { type ExaminedLegs, examineLegs } from '../../legs/examine-legs.ts';
 import type { LegFacts } from '../../legs/leg.ts';
@@ -117,7 +118,7 @@ export function unprovedError(
   { kind, reason }: LegJudgement,
 ): MirrorError {
   const path = legs[leg]?.path ?? '';
-  const hint = [step('to use what is there now: ', command`mirrorctl leg clear ${name} ${leg}`)];
+  const hint = [step('to use what is there now: ', commandTo.clear(name, String(leg)))];
   return new MirrorError('LEG_UNREACHABLE', aboutLeg(path, reason), { path, verdict: kind }, hint);
 }
 
@@ -144,7 +145,7 @@ export function noPrimaryError(name: string, cause: MirrorError, leg: EventField
     ...first,
     step(
       'if it is lost, continue with older data: deactivate on all machines, then ',
-      command`mirrorctl activate ${name} --source LEG --detach`,
+      commandTo.activate(name, { source: ANY_LEG }),
     ),
   ];
   return new MirrorError(

@@ -2,8 +2,9 @@
 
 import { releaseOf } from '../../cluster/rules/lease-times.ts';
 import { type Change, type Entry, key } from '../../cluster/rules/transaction.ts';
-import { command, step } from '../../core/advice.ts';
+import { step } from '../../core/advice.ts';
 import type { MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import { tooOldProcess } from '../../core/release.ts';
 import { hostOf } from './node-name.ts';
@@ -31,7 +32,7 @@ export async function cutOffOldNode(
 export function oldNodeError(mirror: string, node: string): MirrorError {
   const host = hostOf(node);
   return tooOldProcess(`the daemon of ${mirror} on ${host}`, [
-    step(`on ${quoted(host)}: `, command`mirrorctl deactivate ${mirror}`),
+    step(`on ${quoted(host)}: `, commandTo.deactivate(mirror)),
     step('then upgrade mirrorctl on all machines, and restart their leg servers'),
   ]);
 }

@@ -12,6 +12,7 @@ import {
 import type { StoredTable } from '../../cluster/rules/log-view.ts';
 import { command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import { ATTACH_MS_MAX, SILENT_LEG_MS_MAX } from '../../core/time-limits.ts';
 import { legIndex } from '../../core/units.ts';
@@ -163,15 +164,12 @@ export function refuseSetBack(
   const hint = isCertain
     ? [
         step(`${quoted(legs[primary]?.path ?? primary)} was the primary last`),
-        step(
-          'to copy everything from it: ',
-          command`mirrorctl activate ${name} --source ${primary} --detach`,
-        ),
+        step('to copy everything from it: ', commandTo.activate(name, { source: String(primary) })),
       ]
     : [
         step('status shows the legs and the primary of the snapshot'),
         step('find the last primary with ', command`mirrorctl events ${name}`),
-        step('then: ', command`mirrorctl activate ${name} --source LEG --detach`),
+        step('then: ', commandTo.activate(name, { source: ANY_LEG })),
       ];
   throw new MirrorError('LOG_WENT_BACK', message, { mirror: name }, hint);
 }

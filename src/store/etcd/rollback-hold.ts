@@ -18,6 +18,7 @@ import { PLACE_KEYS } from '../../cluster/rules/succession.ts';
 import { all, find, isAsIn, isMissing, key } from '../../cluster/rules/transaction.ts';
 import { type Advice, command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { findRollback, rollbackRecord } from '../../state-dir/rollback-file.ts';
 import type { MirrorHold } from '../mirror-store.ts';
@@ -104,7 +105,7 @@ export class RollbackHold implements MirrorHold {
 
 export function adviseToComplete(name: string): Advice {
   const again = command`mirrorctl backup rollback ${name} DIR --at BACKUP`;
-  const asItIs = command`mirrorctl activate ${name} --source LEG --detach`;
+  const asItIs = commandTo.activate(name, { source: ANY_LEG });
   return [
     step('complete it there, or if that machine is lost, here: ', again),
     step('if the backup is lost, too, stop the standbys, and take a leg as it is: ', asItIs),

@@ -6,8 +6,9 @@
  *   apply:  extend files ─▶ commit (commit-change.ts) ─▶ erase the labels of removed legs
  */
 
-import { command, step } from '../../core/advice.ts';
+import { step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { type ByteCount, byteCount, legIndex } from '../../core/units.ts';
 import type {
@@ -282,33 +283,25 @@ function refuseAmbiguous({ name, legs }: MirrorDefinition, { ambiguous }: Recogn
   if (leg === undefined) return;
   const message = `leg ${legs[leg]?.path} has no label, so its enclosure may now hold the disk of another leg`;
   throw new MirrorError('LEG_CHANGED', message, { mirror: name }, [
-    step(
-      'to look at each disk: ',
-      command`mirrorctl activate ${name} --read-only --source LEG --detach`,
-    ),
-    step(
-      'to go on with the right one: ',
-      command`mirrorctl activate ${name} --source LEG --detach`,
-    ),
+    step('to look at each disk: ', commandTo.activate(name, { readOnly: true, source: ANY_LEG })),
+    step('to go on with the right one: ', commandTo.activate(name, { source: ANY_LEG })),
   ]);
 }
 
 /** A resize gives the disks new stamps, which would end the doubt. */
 function notComparedError(name: string): MirrorError {
   const message = `another computer may have written to a disk of ${name} while it was away`;
-  const hint = [step('to compare the legs first: ', command`mirrorctl activate ${name} --detach`)];
+  const hint = [step('to compare the legs first: ', commandTo.activate(name))];
   return new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
 }
 
 function refuseChange({ name, readOnly }: MirrorDefinition, { change }: MirrorChange): void {
   if (readOnly) {
-    const hint = [
-      step('to make it writable: ', command`mirrorctl activate ${name} --read-write --detach`),
-    ];
+    const hint = [step('to make it writable: ', commandTo.activate(name, { readWrite: true }))];
     throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, { mirror: name }, hint);
   }
   if (change !== 'reattachLog') return;
-  const hint = [step('to write its log again: ', command`mirrorctl activate ${name} --detach`)];
+  const hint = [step('to write its log again: ', commandTo.activate(name))];
   throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, { mirror: name }, hint);
 }
 

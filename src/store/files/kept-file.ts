@@ -7,8 +7,9 @@
  * does not name this activation, so the next one knows that it lacks writes.
  */
 
-import { command, step } from '../../core/advice.ts';
+import { step } from '../../core/advice.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import type { OpenDevice } from '../../io/open/open-device.ts';
 import type { MirrorDefinition } from '../../schema/definition.ts';
@@ -106,7 +107,7 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
     const [{ path }, name] = [this.#inUse.device, this.#name];
     const message = `${path} was deleted or replaced, so they end with this activation`;
     // They heal a last time, so that their successors are computed from right data.
-    const hint = [step('', command`mirrorctl check ${name}`)];
+    const hint = [step('', commandTo.check(name))];
     return new MirrorError('STATE_WRITE_FAILED', message, { path }, hint);
   }
 

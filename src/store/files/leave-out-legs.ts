@@ -15,8 +15,9 @@
  * Before the first activation no leg is known to be complete, so none is left out for these reasons.
  */
 
-import { command, step } from '../../core/advice.ts';
+import { step } from '../../core/advice.ts';
 import { aboutLeg, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import type { DegradedMode } from '../../daemon/activation-request.ts';
 import {
   type ActivationPlan,
@@ -63,10 +64,7 @@ export function findForeignLegs(
       `${verdict?.reason || 'is not recognized'}; it holds ${content}`,
     );
     const hint = [
-      step(
-        'to overwrite it: ',
-        command`mirrorctl leg clear ${definition.name} ${wordForLeg(definition.legs, leg)}`,
-      ),
+      step('to overwrite it: ', commandTo.clear(definition.name, wordForLeg(definition.legs, leg))),
     ];
     return [[leg, new MirrorError('LEG_FOREIGN', message, { leg, path }, hint)]];
   });
@@ -85,7 +83,7 @@ function findDeadDisk(definition: MirrorDefinition, leg: number): MirrorError | 
   const errno = findTotalFailure(path, { offsetBytes, lengthBytes: sizeBytes });
   if (errno === null) return null;
   const message = aboutLeg(path, `cannot be read: ${formatErrno(errno)}`);
-  const replace = command`mirrorctl leg replace ${name} ${wordForLeg(legs, leg)} NEW`;
+  const replace = commandTo.replace(name, wordForLeg(legs, leg));
   const facts = { leg, path, errno, outage: 'failed' };
   return new MirrorError('LEG_FOREIGN', message, facts, [step('to replace it: ', replace)]);
 }

@@ -7,8 +7,9 @@
 
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { command, formatAdvice, step } from '../../core/advice.ts';
+import { formatAdvice, step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
@@ -272,7 +273,7 @@ function askLastCopies(
 }
 
 function describeAmbiguousSource(name: string, path: string): string {
-  const look = command`mirrorctl activate ${name} --read-only --source LEG --detach`;
+  const look = commandTo.activate(name, { readOnly: true, source: ANY_LEG });
   const danger = `leg ${path} has no label, so it may be the disk that has missed writes, and copying from it would undo them`;
   return formatAdvice([step(danger), step('to look at each disk first: ', look)]);
 }

@@ -7,9 +7,10 @@
  *              └ otherwise the change may be deliberate: LEG_CHANGED
  */
 
-import { type Advice, command, prefixed, step } from '../../core/advice.ts';
+import { type Advice, prefixed, step } from '../../core/advice.ts';
 import { type ByteRanges, bytesIn, commonBytes, joinRanges } from '../../core/byte-ranges.ts';
 import { aboutMirror, attempt, MirrorError } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { legIndex } from '../../core/units.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { createTable } from '../../daemon/active-table.ts';
@@ -154,7 +155,7 @@ export function touchedError(
     return changedError(definition, touched, left);
   }
   const next = 'the next activation compares the legs, and goes on if their data is unchanged';
-  const activate = command`mirrorctl activate ${definition.name} --detach`;
+  const activate = commandTo.activate(definition.name);
   return refusal(definition, touched, [next], [step('to compare them: ', activate)]);
 }
 
@@ -194,12 +195,9 @@ function refusal(
 }
 
 function adviseVersions({ name, legs, readOnly }: MirrorDefinition, touched: TouchedLegs): Advice {
-  const repair = command`mirrorctl check ${name} --repair`;
+  const repair = commandTo.check(name, { repair: true });
   const source = [
-    step(
-      'to copy everything from one leg: ',
-      command`mirrorctl activate ${name} --source LEG --detach`,
-    ),
+    step('to copy everything from one leg: ', commandTo.activate(name, { source: ANY_LEG })),
   ];
   if (touched.sums === null || readOnly) return source;
   // The checksums of this machine call each write of a failover damage.

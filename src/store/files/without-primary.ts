@@ -3,8 +3,9 @@
  * `activate` and `status` print the same one.
  */
 
-import { type Advice, command, step } from '../../core/advice.ts';
+import { type Advice, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import type { PlanInput } from '../../engine/activation/activation-plan.ts';
 import { type FoundLeg, isProved, type LegJudgement } from '../../engine/identity/judge-leg.ts';
@@ -37,12 +38,7 @@ export function adviseWithoutPrimary(known: KnownLegs): Advice {
   )?.leg;
   if (current !== undefined && handleErrors) {
     const sentence = `to continue with ${quoted(legs[current]?.path ?? '')}, which has missed no write: `;
-    return [
-      step(
-        sentence,
-        command`mirrorctl leg clear ${name} ${wordForLeg(known.definition.legs, current)}`,
-      ),
-    ];
+    return [step(sentence, commandTo.clear(name, wordForLeg(known.definition.legs, current)))];
   }
   return actionWithoutPrimary(known.definition, stateFile.primary, survivors);
 }

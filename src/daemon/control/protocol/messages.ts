@@ -322,18 +322,27 @@ function readReply(value: unknown, at: string): ControlAnswer {
       const status: MirrorStatus = { ...answer.status, daemonRelease: release };
       return { status };
     }
-    const { code, message, hint, advice, facts } = object({ error: controlError })(value, at).error;
-    const { connections } = facts ?? {};
-    throw new MirrorError(
-      code,
-      message,
-      connections === undefined ? {} : { connections },
-      advice ?? hint,
-    );
+    throw errorFrom(object({ error: controlError })(value, at).error);
   } catch (fault) {
     if (!(fault instanceof JsonFault)) throw fault;
     throw malformedAnswer(fault, release);
   }
+}
+
+function errorFrom({
+  code,
+  message,
+  hint,
+  advice,
+  facts,
+}: ValueOf<typeof controlError>): MirrorError {
+  const { connections } = facts ?? {};
+  return new MirrorError(
+    code,
+    message,
+    connections === undefined ? {} : { connections },
+    advice ?? hint,
+  );
 }
 
 /** These replies are accepted from every release, because `deactivate` is how an old daemon is replaced. */

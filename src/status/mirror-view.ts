@@ -1,0 +1,82 @@
+/** What decides whether a mirror takes a command. It is the same for active and inactive mirrors. */
+
+import { isEtcdAway, isOfDamagedLog, type MirrorError } from '../core/errors.ts';
+import { commandTo, type Operation, operationOf, operationsIn } from '../core/operation.ts';
+import type { LegSyncState } from '../engine/changes/change-rules.ts';
+import type { MirrorDefinition } from '../schema/definition.ts';
+import { wordForLeg } from '../schema/leg-names.ts';
+import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
+
+export interface MirrorView {
+  readonly definition: MirrorDefinition;
+  readonly isActive: boolean;
+  readonly isReadOnly: boolean;
+  /** Null: unknown, because an earlier command of the same step has changed it. */
+  readonly syncState: LegSyncState | null;
+  /** A check that keeps another from starting. `stuck`: waiting for an idle mirror would not outlast it. */
+  readonly check: 'none' | 'running' | 'stuck';
+  /** The setting `degraded` forbids a start, because a leg is missing. */
+  readonly awaitsLeg: boolean;
+  /** Why no start can be planned, which a change of legs needs. `remedies` remove the cause. */
+  readonly obstacle: {
+    readonly error: MirrorError;
+    readonly remedies: readonly Operation[];
+  } | null;
+}
+
+export function viewOf(seen: Observation): MirrorView {
+  const isActive = seen.source === 'daemon';
+  return {
+    definition: seen.definition,
+    isActive,
+    isReadOnly: seen.readOnly,
+    syncState: syncStateOf(seen),
+    check: isActive ? checkOf(seen) : 'none',
+    awaitsLeg: !isActive && findAwaitedLeg(seen) !== undefined,
+    obstacle: isActive ? null : obstacleOf(seen),
+  };
+}
+
+/** For an activation that the setting `degraded` has refused. */
+export const awaitingLeg = (definition: MirrorDefinition): MirrorView => ({
+  definition,
+  isActive: false,
+  isReadOnly: definition.readOnly,
+  syncState: null,
+  check: 'none',
+  awaitsLeg: true,
+  obstacle: null,
+});
+
+export const syncStateOf = (seen: Observation): LegSyncState =>
+  seen.source === 'daemon' ? seen.engine : seen.syncState;
+
+export const hasUsablePrimary = ({ primary, faults }: InactiveObservation): boolean =>
+  primary !== null && faults[primary] === null;
+
+/** The first leg without which the setting `degraded` allows no start. */
+export function findAwaitedLeg(seen: InactiveObservation): number | undefined {
+  const { needed, plan, silentDaemon } = seen;
+  // Without its primary, a mirror needs `--source`, which only `degraded=no` refuses.
+  const needsSource = needed?.degraded === 'wait' && plan.ok && !hasUsablePrimary(seen);
+  return silentDaemon !== null || needsSource ? undefined : needed?.legs[0];
+}
+
+function checkOf({ check, engine }: ActiveObservation): MirrorView['check'] {
+  // A scheduled check gives way to one that the user starts.
+  if (check?.state !== 'running' || check.scheduled) return 'none';
+  // The mirror is not idle while the resync waits for a repair, and it is idle while the check waits for a leg.
+  return engine.recovery.regionsLeft > 0 || engine.check.waitsFor === 'leg' ? 'stuck' : 'running';
+}
+
+function obstacleOf(seen: InactiveObservation): MirrorView['obstacle'] {
+  const { definition, plan, changedLegs, withoutPrimary = [] } = seen;
+  if (plan.ok) return null;
+  const { error } = plan;
+  const needsDecision = error.code === 'LEG_CHANGED' || error.code === 'CONFIRMATION_NEEDED';
+  if (!needsDecision && !isEtcdAway(error) && !isOfDamagedLog(error)) return null;
+  const overwrite = (hasUsablePrimary(seen) ? changedLegs : []).flatMap(
+    (leg) => operationOf(commandTo.clear(definition.name, wordForLeg(definition.legs, leg))) ?? [],
+  );
+  return { error, remedies: [...overwrite, ...operationsIn(...error.advice, ...withoutPrimary)] };
+}
