@@ -4,7 +4,14 @@
  */
 
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
-import { bytesIn, NO_BYTES, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
+import {
+  bytesIn,
+  commonBytes,
+  NO_BYTES,
+  overlaps,
+  withBytes,
+  withoutBytes,
+} from '../../core/byte-ranges.ts';
 import { invariant } from '../../core/invariant.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import {
@@ -43,6 +50,8 @@ interface ErrorCounts {
   healed: number;
   /** The value of `errors` when a repair from this leg last finished. */
   accepted: number;
+  /** The wrong bytes that the leg's server has rejected. Only the record keeps reads from the other ones. */
+  rejected: ByteRanges;
 }
 
 /** `KnownDamage` without `change`. Only `Trust` may replace records, because they also contain the holds. */
@@ -117,7 +126,12 @@ export class KnownDamage {
 
   /** The administrator has seen the counts. */
   resetErrors(): void {
-    this.#counts = this.#records.map(() => ({ errors: 0, healed: 0, accepted: 0 }));
+    this.#counts = this.#records.map(() => ({
+      errors: 0,
+      healed: 0,
+      accepted: 0,
+      rejected: NO_BYTES,
+    }));
   }
 
   acceptErrors(leg: LegIndex): void {
@@ -176,7 +190,16 @@ export class KnownDamage {
 
   /** Like `countErrors`, but these blocks never stop the healing. */
   countRejected(range: ByteRange, leg: LegIndex): void {
-    this.#countsOf(leg).errors += this.#countNewBlocks(range, this.of(leg));
+    const [counts, damage] = [this.#countsOf(leg), this.of(leg)];
+    counts.errors += this.#countNewBlocks(range, damage);
+    counts.rejected = withBytes(commonBytes(counts.rejected, damage.wrong), [range]);
+  }
+
+  /** The wrong bytes of `range` that the servers of all these legs have rejected since the activation. */
+  rejectedByAll(range: ByteRanges, legs: LegMask): ByteRanges {
+    return legsOf(legs)
+      .flatMap((leg) => [this.of(leg).wrong, this.#countsOf(leg).rejected])
+      .reduce((common, ranges) => commonBytes(common, ranges), range);
   }
 
   #countNewBlocks(range: ByteRange, { wrong }: LegDamage): number {
@@ -205,6 +228,8 @@ export class KnownDamage {
   remove(range: ByteRange, legs: LegMask): void {
     if (this.#isEmpty || range.length === 0) return;
     this.change(legs, (damage) => withoutDamage(damage, range));
+    for (const counts of legsOf(legs).map((leg) => this.#countsOf(leg)))
+      counts.rejected = withoutBytes(counts.rejected, [range]);
   }
 
   recordHealed(region: RegionIndex, range: ByteRange, legs: readonly number[]): void {

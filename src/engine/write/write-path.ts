@@ -123,29 +123,23 @@ export class WritePath {
 
   /**
    * In a cluster, only the servers have checksums. After a crash during this write, the record would overrule
-   * them, and call the new data corrupt. Where that leaves no leg to read, it first changes to a suspicion.
+   * them, and call the new data corrupt. So where all servers reject a block anyway, the record first changes
+   * to a suspicion.
    */
   #beginOverDamage(request: WriteRequest): void {
     const state = this.#state;
-    const { damage, syncMap, log } = state;
-    const { offset, length } = request.input;
-    const written = { offset, length };
-    const isAffected = log.traits.knowsMissedWrites && damage.wrongIn(written) !== NO_LEGS;
-    const parts = (isAffected ? state.regionsOf(written) : []).map((region) => {
+    const { damage, syncMap, sectorBytes, geometry } = state;
+    const whole = wholeUnits(request.input, sectorBytes, geometry.sizeBytes);
+    const regions = damage.wrongIn(whole) === NO_LEGS ? [] : state.regionsOf(whole);
+    for (const region of regions) {
       const legs = syncMap.currentLegs(region);
-      const whole = wholeUnits(written, state.sectorBytes, state.geometry.sizeBytes);
-      const ranges = legsOf(legs).reduce(
-        (common, leg) => commonBytes(common, damage.of(leg).wrong),
-        commonBytes([whole], [state.rangeOf(region)]),
-      );
-      return { legs, ranges };
-    });
-    if (parts.every(({ ranges }) => ranges.length === 0)) {
-      this.#beginRequest(request);
-      return;
+      const ranges = damage.rejectedByAll(commonBytes([whole], [state.rangeOf(region)]), legs);
+      if (ranges.length === 0) continue;
+      damage.onlySuspect(ranges, legs);
+      request.replacesRejected = true;
     }
-    for (const { legs, ranges } of parts) damage.onlySuspect(ranges, legs);
-    this.#stateWriter.whenDamageWritten(() => this.#beginRequest(request));
+    if (!request.replacesRejected) this.#beginRequest(request);
+    else this.#stateWriter.whenDamageWritten(() => this.#beginRequest(request));
   }
 
   #beginRequest(request: WriteRequest): void {
@@ -281,6 +275,7 @@ export class WritePath {
 
   #replacesWrong(piece: WritePiece): boolean {
     const { damage, syncMap } = this.#state;
+    if (piece.request.replacesRejected) return true;
     if (damage.wrongIn(piece) === NO_LEGS) return false;
     return this.#state.regionsOf(piece).some((region) => {
       const [part = piece] = commonBytes([piece], [this.#state.rangeOf(region)]);

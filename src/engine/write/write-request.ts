@@ -33,6 +33,8 @@ export class WriteRequest {
    * copied it since. Or it has replaced lost bytes.
    */
   isDegraded = false;
+  /** It overwrites blocks that the servers of all current legs have rejected. */
+  replacesRejected = false;
   /** `LegSet.cacheLosses` when the first leg operation started; before that -1. */
   cacheLossesAtStart = -1;
 
