@@ -101,7 +101,7 @@ export function resumeSums(
   if (age !== null && found.every((leg) => leg?.isEmpty)) return 'the legs are empty';
   const { table, doubt } = replayCrash(stored, facts, plan);
   const resized = resizeSums(table, definition.sizeBytes);
-  // A resize gives the records other positions, so any of them may be that of a write through the mirror.
+  // A resize gives the records other positions, so each of them now counts as a client's write.
   const kept = resized === table || !doubt.outdatedBefore ? doubt : { ...doubt, outdatedBefore: 0 };
   if (age === null) return { table: resized, doubt: kept };
   const undecided = joinRanges([...doubt.undecided, ...(age.ranges ?? wholeOf(definition))]);

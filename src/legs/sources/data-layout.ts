@@ -73,6 +73,17 @@ export function furthestOf<Header extends VolumeHeader>(headers: readonly Header
   return headers.toSorted((one, other) => reach(other) - reach(one))[0] ?? null;
 }
 
+/** These change their first megabyte when they are written. exFAT, NTFS and F2FS need not. */
+const NOTING_MOUNTS = ['ext', 'xfs', 'btrfs', 'vfat'];
+const F2FS_MAGIC = '\x10\x20\xf5\xf2';
+
+/** Whether the file system that begins with `head` notes a mount there; null: none is recognized. */
+export function notesMounts(head: Buffer): boolean | null {
+  if (hasText(head, 1024, F2FS_MAGIC)) return false;
+  const found = FILE_SYSTEMS.filter(([, at, magic]) => hasText(head, at, magic));
+  return found.length === 0 ? null : found.every(([type]) => NOTING_MOUNTS.includes(type));
+}
+
 /** `type`: as blkid reports it. The kinds of ext differ only in their features. */
 export function isOfType(header: VolumeHeader, type: string): boolean {
   const family = (name: string): string => name.replace(/^ext[234]$/, 'ext');

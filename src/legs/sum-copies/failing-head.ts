@@ -21,7 +21,7 @@ import { sumsOf } from '../../io/block-sums.ts';
 import { hasPartitions } from '../../io/identity/boot-sector.ts';
 import { withReadOnly } from '../../io/open/read-only-file.ts';
 import type { LegExtent } from '../leg.ts';
-import { readLuks } from '../sources/data-layout.ts';
+import { notesMounts, readLuks } from '../sources/data-layout.ts';
 import { partitionsOf, readVolume } from '../sources/volumes.ts';
 
 const HEAD_BYTES = 1024 * 1024;
@@ -31,7 +31,7 @@ const HEADS_MAX = 128;
 interface Heads {
   /** Counted from the start of the leg. */
   readonly ranges: ByteRanges;
-  /** False if a file system can be elsewhere, as in a LUKS volume that contains LVM. */
+  /** False if a mount may leave all of them unchanged, as in a LUKS volume that contains LVM. */
   readonly isComplete: boolean;
 }
 
@@ -42,7 +42,7 @@ export function findHeads(leg: LegExtent): Heads {
   // The loop also visits the volumes that it adds.
   for (const { offset, length } of volumes) {
     const volume = { path: leg.path, offsetBytes: leg.offsetBytes + offset, lengthBytes: length };
-    const inner = readVolume(volume, (reader) => findInnerVolumes(volume, reader));
+    const inner = readVolume(volume, (reader) => findInnerVolumes(volume, reader, offset > 0));
     const room = HEADS_MAX - volumes.length;
     isComplete &&= inner.isComplete && inner.ranges.length <= room;
     const inside = inner.ranges.filter((one) => one.offset > 0 && one.offset < length);
@@ -56,15 +56,18 @@ export function findHeads(leg: LegExtent): Heads {
   return { ranges: joinRanges(heads), isComplete };
 }
 
-/** Here the ranges are whole volumes, counted from the start of `volume`. */
-function findInnerVolumes(volume: LegExtent, reader: VolumeReader): Heads {
+/**
+ * Here the ranges are whole volumes, counted from the start of `volume`. An inner volume with unknown content may
+ * be encrypted, or at another place than its table seems to say.
+ */
+function findInnerVolumes(volume: LegExtent, reader: VolumeReader, isInner: boolean): Heads {
   const head = Buffer.concat([reader.read(0, HEAD_BYTES)], HEAD_BYTES);
   const luks = readLuks(head);
   if (luks !== null)
     return { ranges: [between(luks.headerBytes, reader.sizeBytes)], isComplete: false };
   if (hasPartitions(head)) return findPartitions(volume);
   const lvm = readLvm(reader);
-  if (lvm === null) return { ranges: [], isComplete: true };
+  if (lvm === null) return { ranges: [], isComplete: notesMounts(head) ?? !isInner };
   const { group, pv, isCurrent } = lvm;
   const starts = (group?.logicalVolumes ?? []).map(
     ({ name }) => group && piecesOf(group, name)?.[0],

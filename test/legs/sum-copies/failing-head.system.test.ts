@@ -14,6 +14,11 @@ const SIZE = 64 * MIB;
 const mibs = (first: number, end: number) => ({ offset: first * MIB, length: (end - first) * MIB });
 const headsOf = (file: string) => findHeads({ path: file, offsetBytes: 0, lengthBytes: SIZE });
 
+async function makeFileSystems(file: string, startMibs: readonly number[]): Promise<void> {
+  for (const start of startMibs)
+    await execa('mkfs.ext4', ['-qF', '-E', `offset=${start * MIB},nodiscard`, file, '4M']);
+}
+
 async function partitioned(script: string): Promise<string> {
   const image = path.join(scratchDirectory(), 'a.img');
   fs.writeFileSync(image, '');
@@ -26,6 +31,7 @@ testUnless(missing('sfdisk') ?? missing('partx'))(
   'free space is zeroed after a reboot, unless a partition was mounted',
   async () => {
     const image = await partitioned('label: gpt\n4M,8M\n20M,\n');
+    await makeFileSystems(image, [4, 20]);
     const definition = { ...HOME, sizeBytes: SIZE, legs: [{ path: image, offsetBytes: 0 }] };
     const foreign = { ranges: [mibs(32, 40)] };
     const stored = withHeadHash(stateFileOf(definition, { foreign }), [0]);
@@ -42,6 +48,10 @@ testUnless(missing('sfdisk') ?? missing('partx'))(
   'logical partitions have heads, too',
   async () => {
     const image = await partitioned('label: dos\n4M,8M\n16M,,E\n20M,8M\n40M,8M\n');
+    await makeFileSystems(image, [4, 20]);
+    // The last partition has unknown content, which a mount need not change.
+    expect(headsOf(image).isComplete).toBe(false);
+    await makeFileSystems(image, [40]);
     const ranges = [mibs(0, 1), mibs(4, 5), mibs(20, 21), mibs(40, 41)];
     expect(headsOf(image)).toEqual({ ranges, isComplete: true });
   },
@@ -55,5 +65,6 @@ testUnless(missing('lvm') ?? noLoopDevices)('each logical volume has a head', as
   const group = `heads${process.pid}`;
   await lvm('vgcreate', group, disk);
   for (const size of ['8m', '12m']) await lvm('lvcreate', '-an', '-Zn', '-L', size, group);
+  await makeFileSystems(disk, [1, 9]);
   expect(headsOf(disk)).toEqual({ ranges: [mibs(0, 2), mibs(9, 10)], isComplete: true });
 });
