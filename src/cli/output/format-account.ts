@@ -90,9 +90,10 @@ export function describeOneCopy(account: Account): string {
   const isNever = oneCopyMs === 0 && uncountedMs === 0 && !hasDamage;
   const known = parts.join(', and ') || (isNever ? 'at no time' : 'not known');
   const gap = uncountedMs ? `; the copies were not known for ${formatMs(uncountedMs)}` : '';
-  if (parts.length > 0) return known + gap;
   const isBounded = causes.every(({ at }) => at !== null);
-  return uncountedMs && isBounded ? `not known; for up to ${formatMs(uncountedMs)}` : known;
+  if (uncountedMs && isBounded && oneCopySince === null && uncountedMs > (oneCopyMs ?? 0))
+    return `not known; for up to ${formatMs(uncountedMs + (oneCopyMs ?? 0))}`;
+  return parts.length === 0 ? known : known + gap;
 }
 
 function comparisonRows(account: Account, name: string): Row[] {

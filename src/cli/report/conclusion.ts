@@ -97,11 +97,13 @@ function filesAtRisk(
   const dirty = `The log had ${formatRegions(log?.dirtyRegions ?? 0)} dirty (${formatBytes(bytes)}).`;
   if (owners === null) return [`${title} ${dirty} To name the files there, give a leg.`];
   const caveat = notes.length > 0 ? ' The list may be incomplete; see the notes.' : '';
-  const files = describeCount(filesIn(owners).length, isUnresolved);
+  const files = describeCount(owners, isUnresolved);
   return [`${title} ${dirty} ${files}${caveat}`, ...shortList(owners)];
 }
 
-function describeCount(count: number, isUnresolved: boolean): string {
+function describeCount(owners: readonly Owner[], isUnresolved: boolean): string {
+  if (owners.every(({ kind }) => kind === 'unknown')) return 'The files there are not known.';
+  const count = filesIn(owners).length;
   if (count === 0)
     return 'No file was found there. A write that the file system had not committed appears as free space.';
   const files = count === 1 ? '1 file has' : `${formatCount(count)} files have`;

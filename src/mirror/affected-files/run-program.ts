@@ -1,6 +1,9 @@
 /** Runs a program that examines a mirror, and does not wait for it beyond a time limit. */
 
+import { randomUUID } from 'node:crypto';
+import fs from 'node:fs';
 import { tmpdir } from 'node:os';
+import path from 'node:path';
 import { runProgram } from '../../io/programs.ts';
 import { formatCause } from '../../io/syscalls/io-error.ts';
 
@@ -40,6 +43,12 @@ const PACKAGES = {
   fusermount3: 'fuse3',
 } as const;
 
+/**
+ * debugfs and xfs_db write each word by itself. Reading millions of those from a pipe takes longer than
+ * their work, so the answer to many commands goes into a file.
+ */
+const LONG_INPUT_LENGTH = 64 * 1024;
+
 interface LookupOptions {
   readonly fd?: number;
   readonly input?: string;
@@ -57,15 +66,17 @@ export async function runLookup(
   words: readonly string[],
   { fd, input = '', onOutput }: LookupOptions = {},
 ): Promise<ProgramOutput> {
+  const outputFile = input.length > LONG_INPUT_LENGTH ? openNamelessFile() : null;
   const run = await runProgram(program, words, {
     env: { PATH: searchPath, TMPDIR: tmpdir(), DEBUGFS_PAGER: '__none__' },
     cwd: '/',
-    stdio: ['pipe', 'pipe', 'pipe', fd ?? 'ignore'],
+    stdio: ['pipe', outputFile ?? 'pipe', 'pipe', fd ?? 'ignore'],
     encoding: 'latin1',
     input,
     limit,
     ...(onOutput && { onOutput }),
   });
+  const text = outputFile === null ? run.output : takeText(outputFile);
   if (run.outcome === 'timed-out') throw new LookupFailure((limit.reason as Error).message);
   if (run.outcome === 'not-installed')
     throw new LookupFailure(`${program} is not installed (Debian: ${PACKAGES[program]})`);
@@ -74,5 +85,27 @@ export async function runLookup(
   const last = run.messages.trim().split('\n').at(-1) || `exit code ${run.exitCode}`;
   const complaint = last.replace(`${program}: `, '').replace(/ while .*\/dev\/fd\/3.*/, '');
   const hasSucceeded = onOutput ? run.exitCode === 0 : run.failure === null;
-  return { text: run.output, hasSucceeded, exitCode: run.exitCode, complaint };
+  return { text, hasSucceeded, exitCode: run.exitCode, complaint };
+}
+
+/** Null if the directory for temporary files cannot be written. */
+function openNamelessFile(): number | null {
+  const file = path.join(tmpdir(), `mirrorctl-${randomUUID()}`);
+  try {
+    const fd = fs.openSync(file, 'wx+', 0o600);
+    fs.unlinkSync(file);
+    return fd;
+  } catch {
+    return null;
+  }
+}
+
+/** Closes the file. */
+function takeText(fd: number): string {
+  try {
+    const bytes = Buffer.alloc(fs.fstatSync(fd).size);
+    return bytes.toString('latin1', 0, fs.readSync(fd, bytes, 0, bytes.length, 0));
+  } finally {
+    fs.closeSync(fd);
+  }
 }

@@ -37,6 +37,7 @@ test('a log and two legs show what was dirty, and the block that differs', async
 test('with one leg, the report does not claim that the legs are equal', async () => {
   const { out } = await (await crashedBench()).run('report', 'found.log', 'a.img');
   expect(out).toContain('**Where the legs differ.** Not compared');
+  expect(out).toContain('The files there are not known.');
 });
 
 test('a log alone says what is needed to name the files', async () => {

@@ -41,3 +41,12 @@ test('the files of blocks that an earlier activation has left unverified are fou
   expect(await events.catchUp([block(0)], search)).toBe(true);
   expect(events.unverifiedOwners).toEqual(await search());
 });
+
+test('an interrupted write to a file is a warning that asks to verify the file', async () => {
+  const notices: Notice[] = [];
+  const events = new GradeEvents('m', (what) => notices.push(what));
+  events.note({ event: 'blocksGraded', grade: 'interrupted', ranges: [block(0)] });
+  await events.catchUp([], search);
+  const text = expect.stringMatching(/\/a\.jpg.*verify that file/);
+  expect(notices).toMatchObject([{ kind: 'warning', text, fields: { files: 1 } }]);
+});
