@@ -20,6 +20,7 @@ import type { EngineEvent } from '../schema/event.ts';
 import type { Alert, HealthRecord } from '../schema/health-record.ts';
 import { legPathsIn } from '../schema/recorded-state.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
+import { addDiskErrors } from '../state-dir/disk-errors.ts';
 import { findStuckMarks } from '../state-dir/freeze/freeze-marks.ts';
 import { findUnknownFiles, HealthFile } from '../state-dir/health-file.ts';
 import { readLastAlive } from '../state-dir/history-file.ts';
@@ -127,7 +128,9 @@ export class HealthMonitor {
     this.alerts = alerts;
     followLegs(alerts, activeStore.table.definition, activeStore.stateFile);
     this.#legPaths = alerts.file.read().legPaths;
-    this.incidents = new Incidents(alerts.trouble);
+    this.incidents = new Incidents(alerts.trouble, (path, count) =>
+      addDiskErrors(alerts.file, path, count),
+    );
     // A mirror whose log has left etcd has no risks any more.
     const last = activeStore.table.definition.log.type === 'etcd' ? alerts.file.read().alert : null;
     this.cluster = new ClusterWatch(last?.problems ?? [], activeStore.request.mode === 'standby');

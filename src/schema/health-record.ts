@@ -69,6 +69,8 @@ export const healthRecord = object({
   corruptionFoundMs: optional(count),
   /** When the last automatic check that followed corruption ended. It limits how often they run. */
   corruptionCheckedMs: optional(count),
+  /** See state-dir/disk-errors.ts. Absent: no disk has had an error. */
+  lifetimeErrors: optional(recordOf(count)),
   /** True while a daemon serves the mirror, and after its crash. Ask `HealthFile.isLeftOpen` instead. */
   isOpen: flag,
   /** True from an activation, also one that fails, until a deactivation. */
@@ -96,6 +98,7 @@ export const NO_HEALTH_RECORD: HealthRecord = {
   clockConflict: undefined,
   corruptionFoundMs: undefined,
   corruptionCheckedMs: undefined,
+  lifetimeErrors: undefined,
   isOpen: false,
   shouldBeActive: false,
   deactivatedIn: null,

@@ -1,6 +1,6 @@
 /** The words for the state of a mirror that the lists of the command line and the dashboard share. */
 import { EXIT, type MirrorError } from '../core/errors.ts';
-import { formatPeriod } from '../core/sizes.ts';
+import { formatCount, formatPeriod } from '../core/sizes.ts';
 import { formatLocalTime } from '../io/local-time.ts';
 import { isUnknown, type LegStatus, type MirrorStatus } from '../schema/status/mirror-status.ts';
 import { withTimesAs } from '../upgrade/stored-texts.ts';
@@ -45,6 +45,14 @@ export function countLegErrors(leg: LegStatus): number {
   const { readErrors, writeErrors, syncErrors, flushErrors, checksumErrors } = leg;
   const counts = [readErrors, writeErrors, syncErrors, flushErrors, checksumErrors];
   return counts.reduce((sum: number, count) => sum + (count ?? 0), 0);
+}
+
+/** Empty unless the disk has had more errors than the other counts show. */
+export function formatLifetimeErrors(leg: LegStatus): string {
+  const { lifetimeErrors = 0 } = leg;
+  return lifetimeErrors > countLegErrors(leg)
+    ? `lifetime errors: ${formatCount(lifetimeErrors)}`
+    : '';
 }
 
 export function formatLastCheck(status: MirrorStatus): string {

@@ -1,12 +1,14 @@
 /**
  * Adds to a status what only the machine that asks can know: its attached disk, its services, an
- * activation that waits, and obstacles to alerts and backups.
+ * activation that waits, the errors of its disks, and obstacles to alerts and backups.
  */
 
 import { type Advice, type Step, step } from '../core/advice.ts';
 import { type Operation, operationsIn } from '../core/operation.ts';
 import { healthWith } from '../schema/status/diagnosis.ts';
 import type { MirrorStatus, WaitingActivation } from '../schema/status/mirror-status.ts';
+import { lifetimeErrorsOf } from '../state-dir/disk-errors.ts';
+import { HealthFile } from '../state-dir/health-file.ts';
 import type { StatePaths } from '../state-dir/paths.ts';
 import { servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
 import { findDeadDisk } from './disk-problem.ts';
@@ -22,7 +24,7 @@ export function seenFromHere(
   waiting: WaitingActivation | null = null,
   prepare: (advice: Advice) => Advice = (advice) => advice,
 ): MirrorStatus {
-  const status = withObstacles(paths, withOwnDisk(paths, reported));
+  const status = withObstacles(paths, withOwnDisk(paths, withLifetimeErrors(paths, reported)));
   const action = withServiceCommands(
     prepare(withoutActivation(status, waiting)),
     servicesIn(paths),
@@ -33,6 +35,16 @@ export function seenFromHere(
   const followsAdvice = verdict.step === chooseStep(status.advice, legs, verdict.problem);
   const next = followsAdvice ? chooseStep(words.advice, legs, verdict.problem) : verdict.step;
   return { ...status, ...words, verdict: { ...status.verdict, step: next } };
+}
+
+function withLifetimeErrors(paths: StatePaths, status: MirrorStatus): MirrorStatus {
+  const record = new HealthFile(paths, status.name).read();
+  if (record.lifetimeErrors === undefined) return status;
+  const legs = status.legs.map((leg) => {
+    const lifetimeErrors = lifetimeErrorsOf(record, leg.path);
+    return lifetimeErrors === 0 ? leg : { ...leg, lifetimeErrors };
+  });
+  return { ...status, legs };
 }
 
 function withObstacles(paths: StatePaths, status: MirrorStatus): MirrorStatus {

@@ -46,6 +46,7 @@ import { describeCopies } from '../../status/checksum-copies.ts';
 import { findOldDaemon } from '../../status/daemon-problem.ts';
 import {
   formatFaultState,
+  formatLifetimeErrors,
   localTimeOf,
   nameLegState,
   withLocalTimes,
@@ -114,6 +115,9 @@ export function formatStatus(status: ObservedStatus): string[] {
     ...bottleneckLines(status),
     ...legLines(status),
     ...diskLines(status),
+    ...status.legs
+      .filter((leg) => formatLifetimeErrors(leg) !== '')
+      .map((leg) => labelled('disk', `leg ${leg.index} ${formatLifetimeErrors(leg)}`)),
     ...(status.legs.length === 1 ? [labelled('note', formatOneLeg(status.name))] : []),
     ...status.legs.flatMap(({ index, connection }) =>
       connection === null

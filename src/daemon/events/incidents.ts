@@ -16,6 +16,7 @@ import {
 import type { TroubleFile } from '../../state-dir/health-file.ts';
 import { checksumErrorsIn } from '../../status/build-status.ts';
 import { CHECK_SHARED_PARTS, countBlocks } from '../../status/damage-problem.ts';
+import { countLegErrors } from '../../status/format-activity.ts';
 import { describeClosed } from '../listen-addresses.ts';
 import { type Renames, withRenamedKeys } from '../renamed-legs.ts';
 
@@ -50,8 +51,14 @@ export class Incidents {
   /** By the path of a leg: the file with its saved versions, if all of them have failed their checksums. */
   readonly #savedByHealing = new Map<string, string>();
 
-  constructor(file: TroubleFile) {
+  /** The I/O errors of each leg in the last status, by its path. */
+  #ioErrors = new Map<string, number>();
+  readonly #onErrors: (path: string, count: number) => void;
+
+  /** `onErrors` learns of each error of a leg once. */
+  constructor(file: TroubleFile, onErrors: (path: string, count: number) => void = () => {}) {
     this.#file = file;
+    this.#onErrors = onErrors;
     const { incidents } = file.read();
     this.earlierErrors = checksumErrorsIn(incidents);
     this.#unhealed = new Set(
@@ -76,6 +83,7 @@ export class Incidents {
 
   /** The events about damaged blocks are limited in number, so the counts come from the status. */
   noteStatus({ legs }: MirrorStatus): void {
+    this.#countIoErrors(legs);
     for (const { path, checksumErrors, healedBlocks = 0, damagedRanges } of legs) {
       if (checksumErrors === null) continue;
       const added = Math.max(0, checksumErrors - (this.#counted.get(path) ?? 0));
@@ -85,6 +93,15 @@ export class Incidents {
       const areHealed = healedBlocks >= found && damagedRanges.length === 0;
       if (found > 0) this.#addFailedBlocks(path, added, areHealed);
     }
+  }
+
+  #countIoErrors(legs: MirrorStatus['legs']): void {
+    const counts = legs.map(
+      (leg) => [leg.path, countLegErrors({ ...leg, checksumErrors: 0 })] as const,
+    );
+    for (const [path, count] of counts)
+      this.#onErrors(path, count - (this.#ioErrors.get(path) ?? 0));
+    this.#ioErrors = new Map(counts);
   }
 
   /** The mirror serves without these addresses, so their clients fail. */
@@ -108,6 +125,7 @@ export class Incidents {
   rename(renames: Renames): void {
     this.earlierErrors = new Map(withRenamedKeys(this.earlierErrors, renames));
     this.#counted = new Map(withRenamedKeys(this.#counted, renames));
+    this.#ioErrors = new Map(withRenamedKeys(this.#ioErrors, renames));
     this.#unhealed = new Set([...this.#unhealed].map((path) => renames.get(path) ?? path));
   }
 
@@ -135,6 +153,7 @@ export class Incidents {
   }
 
   #addFailedBlocks(path: string, added: number, areHealed: boolean): void {
+    this.#onErrors(path, added);
     const { incidents } = this.#file.read();
     const known = incidents.find((one) => one.kind === 'checksums' && one.path === path);
     const total = added + (known?.count ?? 0);

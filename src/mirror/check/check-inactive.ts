@@ -50,6 +50,7 @@ import type { CheckReport } from '../../schema/check-report.ts';
 import { withoutUnreadable } from '../../schema/damage-record.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { readCheckFile } from '../../state-dir/check-file.ts';
+import { addDiskErrors } from '../../state-dir/disk-errors.ts';
 import { HealthFile, TroubleFile } from '../../state-dir/health-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
@@ -333,7 +334,9 @@ async function repair(
   );
   const files = { file: new HealthFile(paths, name), trouble: new TroubleFile(paths, name) };
   followLegs(files, table.definition, activeStore.stateFile);
-  const incidents = new Incidents(files.trouble);
+  const incidents = new Incidents(files.trouble, (path, count) =>
+    addDiskErrors(files.file, path, count),
+  );
   const events: EventLog = new EventLog(paths, name, false, (event) => {
     incidents.noteEvent(event);
     hooks.run(event);

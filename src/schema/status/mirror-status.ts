@@ -186,7 +186,10 @@ const legStatus = converted(
     return isOffline ? leg : checkState(leg, LEG_STATE_OF_LETTER[leg.letter], at);
   },
 );
-export type LegStatus = ValueOf<typeof legStatus>;
+export type LegStatus = ValueOf<typeof legStatus> & {
+  /** All errors of its disk that this machine has counted. Nothing resets it. Absent: none. */
+  readonly lifetimeErrors?: number;
+};
 
 /** Returns true if the engine sends requests to the leg. */
 export function isOnline({ state }: LegStatus): boolean {
@@ -415,7 +418,8 @@ export const mirrorStatus = object({
   /** The keys whose null, false, 0 or empty list does not mean "none"; see `UnknownKey`. */
   unknown: listOf(text),
 });
-export type MirrorStatus = ValueOf<typeof mirrorStatus> & {
+export type MirrorStatus = Omit<ValueOf<typeof mirrorStatus>, 'legs'> & {
+  readonly legs: readonly LegStatus[];
   /** The release of the daemon that has answered. Absent if it is that of this program. */
   readonly daemonRelease?: string | undefined;
   /** Found by the machine that asks; absent if there is none. They do not count for the health. */
@@ -486,8 +490,15 @@ export type ObservedStatus = MirrorStatus & {
   readonly waitingClients?: readonly ConnectedClient[];
 };
 
-/** A recording or a log does not know the attachment. */
-export type ShownStatus = MirrorStatus & Partial<Pick<ObservedStatus, 'attached'>>;
+export interface FileSystemSpace {
+  readonly usedBytes: number;
+  /** Without the blocks that are reserved for root, as in `df`. */
+  readonly freeBytes: number;
+}
+
+/** A recording or a log does not know the attachment. `space`: of the file system that is mounted there. */
+export type ShownStatus = MirrorStatus &
+  Partial<Pick<ObservedStatus, 'attached'>> & { readonly space?: FileSystemSpace | undefined };
 
 export interface StatusDocument {
   readonly schema: typeof STATUS_SCHEMA;
