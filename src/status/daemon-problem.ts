@@ -1,6 +1,7 @@
 /** What to do about a process that has locked a mirror and does not answer, or that is missing. */
 
 import { type Advice, type Attention, command, step } from '../core/advice.ts';
+import { restartWith } from '../core/operation.ts';
 import { RELEASE } from '../core/release.ts';
 import { describeAdvice } from '../schema/status/advice-step.ts';
 import type { ObservedStatus } from '../schema/status/mirror-status.ts';
@@ -39,12 +40,11 @@ export function findOldDaemon({
   pid,
   daemonRelease,
   service,
+  readOnly,
 }: ObservedStatus): Attention | null {
   if (daemonRelease === undefined || pid === null) return null;
   const restart =
-    service === null
-      ? [command`mirrorctl deactivate ${name}`, command`mirrorctl activate ${name} --detach`]
-      : [command`systemctl restart ${service}`];
+    service === null ? restartWith(name, { readOnly }) : [command`systemctl restart ${service}`];
   return {
     status: `the daemon still runs mirrorctl ${daemonRelease}, but ${RELEASE} is installed`,
     action: [step('to restart it: ', ...restart)],

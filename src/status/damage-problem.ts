@@ -105,11 +105,14 @@ export function formatUncounted(
     readonly isOnline: boolean;
     readonly damage: LegDamage;
   }[],
+  hasSums: boolean,
 ): string {
+  // A comparison knows only the first and the last sector that differ in a region.
+  const limit = hasSums ? '' : 'up to ';
   return legs
     .filter(({ isOnline, damage }) => isOnline && isWidelyCorrupt(damage))
     .map(({ path, damage }) => {
-      const found = `${formatBytes(damage.failedBlocks * SUM_BLOCK_BYTES)} of corrupt data was found on ${path}`;
+      const found = `${limit}${formatBytes(damage.failedBlocks * SUM_BLOCK_BYTES)} of corrupt data was found on ${path}`;
       return `${found}, so it does not count as a copy until all of it is checked and repaired`;
     })
     .join('; ');

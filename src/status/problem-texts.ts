@@ -415,7 +415,7 @@ export function uncomparedAttention(seen: Observation): Attention {
 
 export function damageAttention(seen: Observation): ProblemText | null {
   const damaged = withoutOutgoingLegs(seen);
-  const uncounted = formatUncounted(damaged.legs);
+  const uncounted = formatUncounted(damaged.legs, damaged.hasSums);
   const repair =
     uncounted === '' ? null : { status: '', action: [actionToRepair(seen.definition.name)] };
   const found = activateIfLegIsGone(seen, adviseOnDamage(damaged) ?? repair);
@@ -634,7 +634,7 @@ export function healedAttention(seen: ActiveObservation): ProblemText | null {
   const lookForMore =
     activity === 'checking'
       ? step('wait for the check that is running')
-      : step('to look for more now: ', commandTo.check(definition.name));
+      : step('to check the rest now: ', commandTo.check(definition.name));
   const first = isUnchecked ? [lookForMore] : [];
   if (counts.length > 1 && !counts.includes(0)) {
     const each = counts.map((one, leg) => `${formatCount(one)} on ${definition.legs[leg]?.path}`);

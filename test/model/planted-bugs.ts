@@ -84,12 +84,12 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     check: 'verdict',
   },
   'the verdict ignores the record of damage': {
-    patches: [{ text: '!namesBytes(records[leg])', by: 'true' }],
+    patches: [{ text: 'findBadBytes(seen, leg).length === 0', by: 'true' }],
     history: 'the only right leg is not dropped unasked',
     check: 'verdict',
   },
   'damaged bytes count as a copy': {
-    patches: [{ text: 'legs.length - damagedOn.', by: 'legs.length - 0 * damagedOn.' }],
+    patches: [{ text: 'legs.length - worst', by: 'legs.length' }],
     history: 'the only right leg is not dropped unasked',
     check: 'verdict',
   },

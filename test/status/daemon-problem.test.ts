@@ -42,6 +42,7 @@ test.each([
   const status = { ...buildStatus(observe(state, id)), ...HERE, incidents };
   const text = formatStatus(status).join('\n');
   expect(status.advice).not.toEqual([]);
-  for (const step of status.advice) expect(text.split(step.text)).toHaveLength(2);
+  const commands = status.advice.flatMap(({ text, sentence }) => text.slice(sentence.length) || []);
+    for (const one of [status.verdict.step, ...commands]) expect(text.split(one)).toHaveLength(2);
   expect(text).not.toContain('acknowledge');
 });

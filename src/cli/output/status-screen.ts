@@ -40,6 +40,7 @@ import {
   formatInactive,
   formatLastCheck,
   formatLegState,
+  formatLifetimeErrors,
   formatSpan,
   localTimeOf,
 } from '../../status/format-activity.ts';
@@ -244,6 +245,8 @@ function stepsOf(status: ObservedStatus): ShownStep[] {
     sentence: forReader(sentence, legs),
     commands: text.slice(sentence.length),
   }));
+  const isIdle = status.health === 'ok' && status.active && status.activity === 'idle';
+  const needsCheck = isIdle && status.checkSchedule?.corruptionFoundAt !== undefined;
   const start = startCommandOf(status);
   const isStartAdvised = start !== null && advised.some(({ commands }) => commands.includes(start));
   const standsIn = advised.length === 0 && verdict.step !== '' && verdict.step !== start;
@@ -255,6 +258,7 @@ function stepsOf(status: ObservedStatus): ShownStep[] {
     ...offer(start !== null && !isStartAdvised, 'to start the daemon: ', start ?? ''),
     ...offer(isOnlyReadOnly(status), 'to allow writes: ', commandsToAllowWrites(status)),
     ...offer(undeliveredAlerts > 0, 'to see why alerts wait: ', `mirrorctl events ${name} --test`),
+    ...offer(needsCheck, 'to check the rest: ', `mirrorctl check ${name}`),
     ...offer(mayClear, 'to clear the incidents: ', `mirrorctl acknowledge ${name}`),
   ];
   const keyOf = ({ sentence, commands }: ShownStep): string => commands || sentence;
@@ -338,6 +342,7 @@ function notesOn(leg: LegStatus, status: ObservedStatus): string {
   const needsDisk = disk !== null && fault !== null && index !== status.verdict.leg;
   const notes = [
     formatRole(leg, status),
+    formatLifetimeErrors(leg),
     connection?.reconnects ? `reconnects: ${formatCount(connection.reconnects)}` : '',
     needsDisk ? printable(formatDisk(disk, path)) : '',
   ];
@@ -393,7 +398,6 @@ function factsOf(status: ObservedStatus, now: Date): string[] {
   const facts = [
     formatBytes(sizeBytes),
     legs.length === 1 && 'no redundancy',
-    checkSchedule?.corruptionFoundAt !== undefined && 'not checked since corruption was found',
     ...(checkSchedule === null ? [] : [formatLastCheck(status), formatNextCheck(status, now)]),
     backup?.running ? 'a backup is running' : last && `last backup ${formatAge(last.ageSeconds)}`,
   ];

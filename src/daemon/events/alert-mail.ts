@@ -27,7 +27,10 @@ export function formatMail(
   const { verdict = '' } = fields;
   const answer = verdict === '' ? [] : [shortened(verdict)];
   const { head } = partsOfAlert({ text, fields });
-  const lines = steps?.map(formatStep);
+  // A step without commands may be a hint whose text contains one, and its paths must stay whole.
+  const lines = steps?.map((way) =>
+    formatStep(way.commands.length === 0 ? way : { ...way, sentence: named(way.sentence) }),
+  );
   const ways = indented((lines ?? [action]).map(shortened));
   const body = [
     ...answer,

@@ -263,7 +263,7 @@ function conditionOfHealthy(
     ? 'no known damage is left, but only a full check can show whether there is more'
     : good;
   const needsCheck = isUnchecked(status) && activity !== 'checking';
-  const check = needsCheck ? [step('to look for more: ', command`mirrorctl check ${name}`)] : [];
+  const check = needsCheck ? [step('to check the rest: ', command`mirrorctl check ${name}`)] : [];
   return {
     health,
     problems: backups.map(({ key }) => key),
@@ -398,7 +398,7 @@ function summarize(
   const danger = PROBLEMS_OF_SAFETY[safety].at(-1);
   if (health !== 'ok' && danger !== undefined) return ` is ${state}, ${danger}: ${problem}`;
   if (health === 'ok' && condition.isUnchecked)
-    return ` is ${state}, not checked yet: ${incident ?? 'more may be corrupt'}`;
+    return ` is ${state}, a check is pending: ${incident ?? 'corruption was found'}`;
   const count = countCopies(condition);
   if (isOver && incident === undefined) return ` is OK again${count}`;
   const isIncidentFirst = health === 'ok' || reason === 'incident';

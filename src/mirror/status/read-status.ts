@@ -195,14 +195,14 @@ function readHooksAndSchedule(
     backups: new BackupFile(paths, name),
     trouble: new TroubleFile(paths, name),
   };
-  const { firstActiveMs, hookFailures } = files.health.read();
+  const { firstActiveMs, hookFailures, corruptionFoundMs } = files.health.read();
   const read = attempt(() => readSettings(paths, definition, shared?.pairs));
   const settings = read.ok ? read.value : null;
   const { report } = readCheckFile(paths, definition);
   const everyMs =
     followsSettings && settings ? checkEveryMs(settings, definition, definition.readOnly) : null;
   const hours = (followsSettings && settings?.['check-hours']) || null;
-  const facts = { report, everyMs, hours, firstActiveMs, elsewhereMs: [] };
+  const facts = { report, everyMs, hours, firstActiveMs, corruptionFoundMs, elsewhereMs: [] };
   const record = withSeries(files.backups.read(), shared?.series);
   const jobs = { record, isReadOnly: definition.readOnly, running: false, sinceMs: 0 };
   return {

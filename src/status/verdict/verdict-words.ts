@@ -65,10 +65,8 @@ export function wordVerdict(news: News, found: SafetyWords, legs: Legs): Verdict
   ): Pick<Verdict, 'headline' | 'text'> => {
     const subject = leg === null ? 'A leg' : (subjects[leg] ?? `Leg ${leg}`);
     const headline = news.headline.replace('LEG', () => subject);
-    const answer =
-      problem === 'blocks-healed' && found.safety === 'safe' && found.isUnchecked
-        ? 'The rest is not checked yet.'
-        : wordAnswer(found, places, legs.length > 1 && !IS_BEING_COPIED.includes(problem));
+    const isAfterLoss = legs.length > 1 && !IS_BEING_COPIED.includes(problem);
+    const answer = wordUnchecked(found, problem) ?? wordAnswer(found, places, isAfterLoss);
     return { headline, text: headline === '' ? answer : `${headline}. ${answer}` };
   };
   const names = shortLegNames(legs).map(printable);
@@ -82,6 +80,13 @@ export function wordVerdict(news: News, found: SafetyWords, legs: Legs): Verdict
 
 /** With these problems, there may never have been a second copy. */
 const IS_BEING_COPIED: readonly (string | null)[] = ['out-of-sync', 'copy-planned', 'core-log'];
+
+/** There is no all-clear between corruption and the next full check. Null: other news is more important. */
+function wordUnchecked(found: SafetyWords, problem: string | null): string | null {
+  if (found.safety !== 'safe' || !found.isUnchecked) return null;
+  if (problem === 'blocks-healed') return 'The rest is not checked yet.';
+  return problem === null ? 'No full check has run since corruption was found.' : null;
+}
 
 /** The word "safe" needs two copies. `names`: of all legs; null: none is named. */
 function wordAnswer(

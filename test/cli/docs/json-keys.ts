@@ -28,7 +28,9 @@ is a code for what is wrong, such as \`gone\`, \`failed\` or \`disconnected\`. I
 and \`legs\` lists those legs. Damage that no read or check has met does not count.
 
 **To test for redundancy, read \`verdict.copies\`**, the fewest good copies of any byte, or \`null\` if
-that is not known. \`status\` says "All data is safe" only from two copies on.
+that is not known. \`status\` says "All data is safe" only from two copies on. If damage has cost a
+copy of only some bytes, \`verdict.affectedBytes\` says how many. A leg with
+[widespread corruption](repairing.md#when-a-block-is-damaged) is no copy of any byte.
 
 \`advice\` lists the steps of \`attention.action\`. Each has \`commands\`, as lists of unquoted words, in
 which \`{"placeholder": "NEW"}\` stands for a value that the user supplies. Most steps are
@@ -114,7 +116,7 @@ export const KEY_TABLES: readonly KeyTable[] = [
       ['subject', 'keys'],
       [
         'the daemon',
-        '`name`, `active`, `pid`, `activity`, `readOnly`, [`shouldBeActive`](operating.md#alerts-without-a-daemon), `service`, [`waiting`](shared-log.md#a-standby), `waitingClients`, `io`',
+        '`name`, `active`, `pid`, `daemonRelease` (if it is not the installed one), `activity`, `readOnly`, [`shouldBeActive`](operating.md#alerts-without-a-daemon), `service`, [`waiting`](shared-log.md#a-standby), `waitingClients`, `io`',
       ],
       [
         'health',
@@ -129,7 +131,10 @@ export const KEY_TABLES: readonly KeyTable[] = [
         '`mismatchedRegions`, `uncomparedRegions`, `unreadableRanges`, `lostRanges` (given up), [`unverifiedRanges`, `interruptedRanges`](repairing.md#unverified-blocks), `healedRanges`, `checksums`, [`checksumsSurviveSystemDisk`](repairing.md#the-legs-carry-copies)',
       ],
       ['storage', '`legs`, `log`, `etcd`, `spares`, `takeover` (by a spare)'],
-      ['jobs', '`recovery`, `check`, `checkSchedule`, `backup`'],
+      [
+        'jobs',
+        '`recovery`, `check`, `checkSchedule` (with `corruptionFoundAt` until a complete check has followed), `backup`',
+      ],
       ['users', '`exports`, `clients`, `attached`, `nodes`, `standbys`'],
       [
         'each leg',
@@ -137,7 +142,7 @@ export const KEY_TABLES: readonly KeyTable[] = [
       ],
       [
         'its errors',
-        '`readErrors`, `writeErrors`, `syncErrors`, `flushErrors` (since the activation), `checksumErrors` (until `acknowledge`), `healedBlocks`, `damagedRanges`, `damage`, `healingStopped`, `sums` (those of its server), `checksumCopy` (its `state`, such as "stored", and a `problem`)',
+        '`readErrors`, `writeErrors`, `syncErrors`, `flushErrors` (since the activation), `checksumErrors` (until `acknowledge`), `lifetimeErrors` (all of these, never reset), `healedBlocks`, `damagedRanges`, `damage`, `failedBlocks` (until a complete check leaves the leg intact), `healingStopped`, `sums` (those of its server), `checksumCopy` (its `state`, such as "stored", and a `problem`)',
       ],
     ],
   },

@@ -49,8 +49,11 @@ describe('a read finds a corrupt block', () => {
     const { mirror } = await corruptMirror('check-every=off');
     await pass(20_000);
     const { check, verdict } = await mirror.status();
-    expect([check, verdict.step]).toEqual([null, 'to look for more now: mirrorctl check m']);
+    expect([check, verdict.step]).toEqual([null, 'to check the rest now: mirrorctl check m']);
     expect(await mirror.do('events', 'm')).not.toContain('all legs are in sync');
+    await mirror.do('acknowledge', 'm');
+    await mirror.do('deactivate', 'm', '--yes');
+    expect((await mirror.status()).verdict.text).toContain('No full check has run since');
     await mirror.run('check', 'm');
     expect((await mirror.status()).checkSchedule?.corruptionFoundAt).toBeUndefined();
   });
@@ -107,6 +110,9 @@ describe.each([
     await repair('--regions', '0-17');
     await mirror.do('acknowledge', 'm');
     await expectOneCopy();
+    expect(await mirror.do('leg', 'remove', 'm', '0', '--dry-run')).toContain(
+      `only ${legs[0]} may have`,
+    );
     await mirror.do('deactivate', 'm', '--yes');
     await expectOneCopy();
 
@@ -126,4 +132,24 @@ describe.each([
         .equals(fs.readFileSync(legs[0]).subarray(0, 10 * MIB)),
     ).toBe(true);
   });
+});
+
+test('the lifetime count of errors outlasts acknowledge and a restart', async () => {
+  const { mirror, client, legs, errors } = await summedMirror(2);
+  await mirror.inSync();
+  const lifetime = async () => (await mirror.status()).legs.map((leg) => leg.lifetimeErrors);
+  damage(legs[0], 0);
+  await client.read(0, BLOCK);
+  await poll(lifetime).toEqual([1, undefined]);
+  await mirror.do('acknowledge', 'm');
+  damage(legs[0], BLOCK);
+  await mirror.do('deactivate', 'm', '--yes');
+  const { stdout, stderr } = await mirror.run('check', 'm', '--repair', '--yes');
+  expect(stdout + stderr).toContain('repaired from');
+  await mirror.serve();
+  await pass(6000);
+  expect([await errors(), await lifetime()]).toEqual([
+    [1, 0],
+    [2, undefined],
+  ]);
 });
