@@ -12,6 +12,7 @@ import { paste } from './overlays/overlay-keys.ts';
 import { layOutOverlay } from './overlays/overlay-layout.ts';
 import { MirrorList } from './overview/mirror-list.tsx';
 import { BackupsPanel } from './panels/backups-panel.tsx';
+import { CheckPanel } from './panels/check-panel.tsx';
 import { EventsPanel, formatFilter } from './panels/events-panel.tsx';
 import { Alert, Header } from './panels/header.tsx';
 import { INACTIVE_PANELS } from './panels/inactive-panels.tsx';
@@ -24,6 +25,11 @@ import { ProtectionLine } from './panels/protection-line.tsx';
 import { RecoveryPanel } from './panels/recovery-panel.tsx';
 import { RegionPanel } from './panels/region-panel.tsx';
 import { TrafficPanel } from './panels/traffic-panel.tsx';
+import {
+  formatFileCount,
+  formatUnverifiedSize,
+  UnverifiedPanel,
+} from './panels/unverified-panel.tsx';
 import type { PanelName, PlacedPanel } from './screen-layout.ts';
 import { COLUMNS_MIN, captionHeight, placePanels, ROWS_MIN } from './screen-layout.ts';
 import { pressKeys } from './terminal/keyboard.ts';
@@ -38,6 +44,13 @@ const PANEL_TYPES: Readonly<Record<PanelName, PanelType>> = {
   },
   traffic: { title: 'Clients', Content: TrafficPanel, note: formatChartTime(2) },
   recovery: { title: 'Recovery', Content: RecoveryPanel, note: formatChartTime(1) },
+  check: { title: 'Check', Content: CheckPanel },
+  unverified: {
+    title: 'Files to verify',
+    Content: UnverifiedPanel,
+    note: formatUnverifiedSize,
+    footer: formatFileCount,
+  },
   log: { title: 'Dirty log', Content: LogPanel, note: formatChartTime(2) },
   region: { title: 'Region', Content: RegionPanel },
   events: { title: 'Events', Content: EventsPanel, note: formatFilter },

@@ -23,12 +23,13 @@ import { isPanelEmpty } from './panels/empty-panels.ts';
 import { RegionExplanation } from './panels/region-detail.ts';
 import type { PanelMode, PanelName, ScreenLayout } from './screen-layout.ts';
 import { layOutOverview, layOutScreen, PANELS, STRIP_PANELS } from './screen-layout.ts';
-import type { StateDirectory } from './state-directory.ts';
+import type { FileQuery, StateDirectory } from './state-directory.ts';
 import type { TerminalTraits } from './terminal/terminal-traits.ts';
 import { THEMES, type Theme } from './theme.ts';
+import { FileLookup } from './watch/file-lookup.ts';
 import { looksAlike } from './watch/looks-alike.ts';
 import { MAP_INTERVAL_MS, MirrorWatch, type Snapshot, type Source } from './watch/mirror-watch.ts';
-import { damagedRegions } from './watch/region-counts.ts';
+import { shownCheck } from './watch/recovery-estimate.ts';
 
 const SLOW_MAP_INTERVAL_MS = 500;
 const MESSAGE_SECONDS = 6;
@@ -86,11 +87,14 @@ export class Dashboard {
       (await this.settings.directory?.explain(this.watch.source.name, region)) ?? [],
     () => this.changed(),
   );
+  readonly regionFiles = new FileLookup(() => this.changed());
+  readonly unverifiedFiles = new FileLookup(() => this.changed());
   focusedPanel: PanelName = 'legs';
   /** Lines by which each panel is scrolled. */
-  readonly scrolls: Record<PanelName, number> = {
-    ...{ legs: 0, machines: 0, traffic: 0, recovery: 0, log: 0, region: 0, events: 0, backups: 0 },
-  };
+  readonly scrolls = Object.fromEntries(PANELS.map((name) => [name, 0])) as Record<
+    PanelName,
+    number
+  >;
   overlay: Overlay | null = null;
   /** Also those in the background, until their results are closed. */
   readonly jobs = new Set<OverlayOf<'job'>>();
@@ -138,7 +142,11 @@ export class Dashboard {
   /** Renders the components again. */
   changed(): void {
     this.#version += 1;
+    // The focused panel ends with its check, or when the unverified blocks are accepted.
+    if (!this.panels.includes(this.focusedPanel) && this.focusedPanel !== 'machines')
+      this.focusedPanel = 'legs';
     this.#fitLayout();
+    this.#findFiles();
     if (this.map.cursor !== this.explanation.region) this.#explainRegion();
     if (this.isPaused()) return;
     for (const listener of this.#listeners) listener();
@@ -151,6 +159,8 @@ export class Dashboard {
     for (const { job } of this.jobs) job.cancel();
     if (this.overlay?.kind === 'form') this.overlay.form.close();
     this.slider.stop();
+    this.regionFiles.close();
+    this.unverifiedFiles.close();
     this.watch.close();
   }
 
@@ -240,14 +250,12 @@ export class Dashboard {
   layOut(columns: number, rows: number): ScreenLayout {
     const { depth, ascii } = this.settings.traits;
     const { status } = this.watch.snapshot;
-    const panelCount = this.shownPanels.length - STRIP_PANELS.length;
     const needs = {
       regionCount: status?.regionCount ?? columns * rows,
-      isCalm: status === null || (isMapPlain(status) && this.map.content !== 'machines'),
       usesGlyphs: depth === 0 || ascii,
       hasCaption: this.caption !== null,
-      panelCount,
-      ...(panelCount === 1 && { legRows: this.legWords.length + LEGS_EXTRA_ROWS }),
+      isQuiet: this.shownPanels.length === 1 + STRIP_PANELS.length,
+      legRows: this.legWords.length + LEGS_EXTRA_ROWS,
       ...(status !== null &&
         this.showsMachines && { enlargedRows: findMachines(status).length + MACHINES_EXTRA_ROWS }),
     };
@@ -274,13 +282,22 @@ export class Dashboard {
     this.changed();
   }
 
-  /** Only a mirror with a log in etcd has machines. */
+  /** Without those that do not apply to the mirror as it is. */
   get panels(): readonly PanelName[] {
-    const { status, stored } = this.watch.snapshot;
-    const others: PanelName[] = PANELS.filter((name) => name !== 'machines');
-    if (status?.log.type !== 'etcd') return others;
-    // The next activation of an inactive mirror stays on the first page.
-    return others.toSpliced(stored === null ? 1 : 2, 0, 'machines');
+    const { status } = this.watch.snapshot;
+    const applies: Partial<Record<PanelName, boolean>> = {
+      machines: status?.log.type === 'etcd',
+      check: status !== null && shownCheck(status) !== null,
+      unverified: this.#unverifiedQuery !== null,
+    };
+    return PANELS.filter((name) => applies[name] ?? true);
+  }
+
+  get #unverifiedQuery(): FileQuery | null {
+    const { source, snapshot } = this.watch;
+    const unverified = snapshot.status?.unverifiedRanges ?? [];
+    const canAsk = this.settings.directory !== null && source.kind === 'live';
+    return canAsk && unverified.length > 0 ? { name: source.name, unverified } : null;
   }
 
   /** An empty panel is shown only while it has the focus. */
@@ -369,6 +386,15 @@ export class Dashboard {
     void this.explanation.request(isAvailable ? this.map.cursor : null);
   }
 
+  #findFiles(): void {
+    if (this.#isClosed) return;
+    const { source } = this.watch;
+    const region = source.kind === 'live' ? this.map.cursor : null;
+    const { directory } = this.settings;
+    this.regionFiles.request(directory, region === null ? null : { name: source.name, region });
+    this.unverifiedFiles.request(directory, this.#unverifiedQuery);
+  }
+
   #fitLayout(): void {
     const { columns, rows, map } = this.layout;
     this.layout = this.layOut(columns, rows);
@@ -384,8 +410,7 @@ export class Dashboard {
       if (lacksMachines && [map.content, this.focusedPanel].includes('machines'))
         this.showMachines(false);
       watch.machines.update(map.content === 'machines' && this.overview === null);
-      const isRecovering = watch.snapshot.status?.activity === 'recovering';
-      map.canvas.head = isRecovering ? (watch.regionMap?.head ?? null) : null;
+      map.canvas.head = findHead(watch);
       this.#explainRegion();
       if (drawn !== null && map.cursor === null && looksAlike(drawn, watch.snapshot)) return;
       drawn = watch.snapshot;
@@ -405,11 +430,11 @@ export class Dashboard {
   }
 }
 
-/** A problem such as a failed backup leaves no trace in the map, so its events need the rows more. */
-function isMapPlain(status: MirrorStatus): boolean {
-  const { health, inSyncRegions, regionCount, mismatchedRegions } = status;
-  if (health === 'ok') return true;
-  return inSyncRegions === regionCount && !mismatchedRegions && damagedRegions(status).size === 0;
+/** The region that the resync or the check has reached; null: unknown. */
+function findHead({ snapshot: { status }, regionMap }: MirrorWatch): number | null {
+  if (status?.activity === 'recovering') return regionMap?.head ?? null;
+  const check = status && shownCheck(status);
+  return check ? Math.min(check.nextRegion, check.endRegion - 1) : null;
 }
 
 const SLIDER_SETTLE_MS = 400;

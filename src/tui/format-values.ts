@@ -82,6 +82,27 @@ export function truncateEnd(text: string, width: number): string {
   return widthOf(text) <= width ? text : `${startOf(text, width - 1)}…`;
 }
 
+/** As `truncateEnd`, but texts that would become equal lose their middle instead of what tells them apart. */
+export function truncateApart(texts: readonly string[], width: number): string[] {
+  return texts.map((text) => {
+    const cut = truncateEnd(text, width);
+    const alike = texts.filter((other) => other !== text && truncateEnd(other, width) === cut);
+    if (alike.length === 0) return cut;
+    const characters = [...text];
+    const shared = (other: string): number => {
+      const others = [...other];
+      const at = characters.findIndex((character, index) => character !== others[index]);
+      return at < 0 ? characters.length - 1 : at;
+    };
+    const start = startOf(text, Math.floor(width / 3));
+    const room = width - widthOf(start);
+    const rest = characters.slice(Math.min(...alike.map(shared))).join('');
+    return (
+      start + (widthOf(rest) < room ? truncateStart(text, room) : truncateEnd(`…${rest}`, room))
+    );
+  });
+}
+
 /** The last region may be shorter than the others. */
 export function formatRegionBytes(
   regions: number,

@@ -9,11 +9,13 @@
  *   4        title         visible regions, region under the cursor
  *   5 …      map           painter
  *            overview      painter: the whole mirror in one row
- *            panels        one or two rows of panels, two or three in a row
- *            strip         events and backups, in the rows that the map does not need
+ *            legs          on a small terminal, one of the panels instead
+ *            panels        two or three in a row, if any has something to show
+ *            strip         events and backups, in the remaining rows
  *            protections   checksums, alerts and backups
  *   last     keys
  *
+ * The height of the map does not depend on the panels or the health, so the map keeps its scale.
  * The caption of a demonstration comes before the header.
  * In the overview, the list of mirrors follows the header, and only a tall terminal has the map.
  */
@@ -27,7 +29,9 @@ export const ROWS_MIN = 18;
 export const STRIP_PANELS = ['events', 'backups'] as const;
 export const PANELS = [
   'legs',
+  'unverified',
   'machines',
+  'check',
   'traffic',
   'recovery',
   'log',
@@ -45,6 +49,8 @@ export interface ScreenLayout {
   readonly isTooSmall: boolean;
   /** The map and the overview; empty if the terminal is too small. */
   readonly map: Rect;
+  /** 0: the legs take turns with the other panels. */
+  readonly legsHeight: number;
   readonly panelColumns: number;
   readonly panelRows: number;
   readonly panelHeight: number;
@@ -55,14 +61,12 @@ export interface ScreenLayout {
 /** What decides how many rows the map gets. */
 export interface MapNeeds {
   readonly regionCount: number;
-  /** The mirror is healthy, so the map leaves rows to the events. */
-  readonly isCalm: boolean;
   readonly usesGlyphs: boolean;
   readonly hasCaption?: boolean;
-  /** How many panels have something to show, without the strip; default: all. */
-  readonly panelCount?: number;
-  /** Set if only the legs have: the rows that they need. */
-  readonly legRows?: number;
+  /** Only the legs and the strip have something to show. */
+  readonly isQuiet?: boolean;
+  /** The rows that the panel of the legs needs. */
+  readonly legRows: number;
   /** Set if the enlarged panel needs only so many rows. */
   readonly enlargedRows?: number;
 }
@@ -72,7 +76,7 @@ const PROTECTION_ROWS = 1;
 const KEY_ROWS = 1;
 const MAP_ROWS_MIN = 5;
 const STRIP_ROWS_MIN = 5;
-/** From this height on, there may be two rows of panels, and there is always a strip. */
+/** From this height on, there is always a strip. */
 const TALL_ROWS = 40;
 
 export function layOutScreen(
@@ -84,24 +88,49 @@ export function layOutScreen(
   const isTooSmall = columns < COLUMNS_MIN || rows < ROWS_MIN;
   const headRows = HEAD_ROWS + (needs.hasCaption ? captionHeight(columns) : 0);
   const body = Math.max(0, rows - headRows - PROTECTION_ROWS - KEY_ROWS);
-  const { panelRows, panelColumns } = gridFor(mode, columns, rows, needs.panelCount);
-  const panelHeight = panelHeightFor(mode, rows, body, needs);
-  const free = isTooSmall ? 0 : body - panelRows * panelHeight;
-  const offered = mode === 'all' && rows >= TALL_ROWS ? free - STRIP_ROWS_MIN - 1 : free;
-  const isFitted = mode === 'all' || needs.enlargedRows !== undefined;
-  const height = isFitted && !isTooSmall ? mapHeight(needs, columns, offered, free) : free;
-  const hasStrip = free - height >= STRIP_ROWS_MIN;
+  const shares = isTooSmall ? NO_ROWS : shareRows(columns, rows, body, mode, needs);
+  const { mapRows, ...panels } = shares;
   return {
     columns,
     rows,
     isTooSmall,
-    map: { x: 0, y: headRows, width: isTooSmall ? 0 : columns, height },
-    panelColumns,
-    panelRows,
-    panelHeight: hasStrip ? panelHeight : panelHeight + free - height,
-    stripHeight: hasStrip ? free - height : 0,
+    map: { x: 0, y: headRows, width: isTooSmall ? 0 : columns, height: mapRows },
+    panelColumns: mode === 'all' ? panelsInRow(columns) : 1,
+    ...panels,
   };
 }
+
+const NO_ROWS = { mapRows: 0, legsHeight: 0, panelRows: 0, panelHeight: 0, stripHeight: 0 };
+
+/** `body`: the rows between the title of the map and the protections. */
+function shareRows(
+  columns: number,
+  rows: number,
+  body: number,
+  mode: PanelMode,
+  needs: MapNeeds,
+): typeof NO_ROWS {
+  if (mode === 'none') return { ...NO_ROWS, mapRows: body };
+  const panelHeight = panelHeightFor(mode, rows, body, needs);
+  const legRows = Math.min(needs.legRows, panelHeight);
+  const legsHeight = mode === 'all' && body - legRows - panelHeight >= MAP_ROWS_MIN ? legRows : 0;
+  const stripRows = mode === 'all' && rows >= TALL_ROWS ? STRIP_ROWS_MIN + 1 : 0;
+  const offered = body - legsHeight - panelHeight - stripRows;
+  const isFitted = mode === 'all' || needs.enlargedRows !== undefined;
+  const mapRows = isFitted ? mapHeight(needs, columns, offered) : offered;
+  const panelRows = legsHeight > 0 && needs.isQuiet ? 0 : 1;
+  const left = body - mapRows - legsHeight - panelRows * panelHeight;
+  const stripHeight = left >= STRIP_ROWS_MIN ? left : 0;
+  return {
+    mapRows,
+    legsHeight,
+    panelRows,
+    panelHeight: panelHeight + left - stripHeight,
+    stripHeight,
+  };
+}
+
+const panelsInRow = (columns: number): number => (columns >= 120 ? 3 : 2);
 
 /** The text of a caption fits into one row of so many columns. */
 const CAPTION_COLUMNS = 80;
@@ -111,22 +140,9 @@ export function captionHeight(columns: number): number {
   return columns >= CAPTION_COLUMNS ? 2 : 3;
 }
 
-function gridFor(
-  mode: PanelMode,
-  columns: number,
-  rows: number,
-  panelCount = Infinity,
-): Pick<ScreenLayout, 'panelRows' | 'panelColumns'> {
-  if (mode !== 'all') return { panelRows: mode === 'none' ? 0 : 1, panelColumns: 1 };
-  const panelColumns = columns >= 120 ? 3 : 2;
-  return { panelRows: rows >= TALL_ROWS && panelCount > panelColumns ? 2 : 1, panelColumns };
-}
-
 /** With the row that shows the whole mirror while the map is zoomed. */
-function mapHeight(needs: MapNeeds, columns: number, offered: number, free: number): number {
-  const calm = Math.max(MAP_ROWS_MIN, free - STRIP_ROWS_MIN);
-  const max = needs.isCalm ? Math.min(offered, calm) : offered;
-  return neededRows(needs.regionCount, columns - OFFSET_COLUMNS, max - 1, needs.usesGlyphs) + 1;
+function mapHeight(needs: MapNeeds, columns: number, offered: number): number {
+  return neededRows(needs.regionCount, columns - OFFSET_COLUMNS, offered - 1, needs.usesGlyphs) + 1;
 }
 
 const LIST_PANEL_ROWS_MIN = 6;
@@ -158,6 +174,7 @@ export function layOutOverview(
     rows,
     isTooSmall: columns < COLUMNS_MIN || rows < ROWS_MIN,
     map: { x: 0, y: rows - KEY_ROWS - free - height, width: columns, height },
+    legsHeight: 0,
     panelColumns: 2,
     panelRows,
     panelHeight,
@@ -172,7 +189,7 @@ export function listHeight({ map }: ScreenLayout): number {
 
 function panelHeightFor(mode: PanelMode, rows: number, body: number, needs: MapNeeds): number {
   const height = rows >= 46 ? 9 : rows >= 30 ? 8 : 6;
-  if (mode !== 'focused') return Math.min(height, needs.legRows ?? rows);
+  if (mode !== 'focused') return height;
   const enlarged = Math.max(height, body - Math.max(MAP_ROWS_MIN, Math.floor(body / 3)));
   return Math.min(enlarged, needs.enlargedRows ?? rows);
 }
@@ -185,36 +202,46 @@ export interface PlacedPanel {
 
 const BACKUPS_COLUMNS_MIN = 34;
 
-/** Returns the visible panels row by row: the page that contains the focused one, and the strip. */
+/** Returns the visible panels row by row: the legs, the page that contains the focused one, and the strip. */
 export function placePanels(
   layout: ScreenLayout,
   focused: PanelName,
   panels: readonly PanelName[],
 ): readonly (readonly PlacedPanel[])[] {
-  const { columns, panelColumns, panelRows, map, panelHeight, stripHeight } = layout;
-  const paged = stripHeight === 0 ? panels : panels.slice(0, -STRIP_PANELS.length);
-  const page = groupsOf<PanelName>(paged, panelColumns * panelRows);
-  const shown = page.find((names) => names.includes(focused)) ?? page[0] ?? [];
-  const height = panelRows * panelHeight;
-  const top = map.y + map.height;
+  const { columns, legsHeight, panelColumns, panelRows, map, panelHeight, stripHeight } = layout;
   const place = (name: PanelName, rect: Rect) => ({ name, rect, isFocused: name === focused });
+  const paged = panels
+    .slice(0, stripHeight === 0 ? undefined : -STRIP_PANELS.length)
+    .filter((name) => name !== 'legs' || legsHeight === 0)
+    .sort((one, other) => Number(other === 'region') - Number(one === 'region'));
+  // Half of a narrow terminal is too little for the sentences and paths of a region.
+  const isRegionAlone = panelColumns === 2 && paged.includes('region');
+  const others = paged.filter((name) => name !== 'region' || !isRegionAlone);
+  const pages = [
+    ...(isRegionAlone ? [['region' as const]] : []),
+    ...groupsOf(others, panelColumns),
+  ];
+  const page =
+    pages.find((names: readonly PanelName[]) => names.includes(focused)) ?? pages[0] ?? [];
+  const top = map.y + map.height;
+  const legs = [place('legs', { x: 0, y: top, width: columns, height: legsHeight })];
+  const height = panelRows * panelHeight;
   // The panels of a page that is not full share its space.
-  const grid = groupsOf(shown, panelColumns).map((names, row, { length }) =>
-    names.map((name, column) => {
-      const [x, width] = share(columns, column, names.length);
-      const [y, ownHeight] = share(height, row, length);
-      return place(name, { x, y: top + y, width, height: ownHeight });
-    }),
-  );
-  if (stripHeight === 0) return grid;
+  const row = page.map((name, column) => {
+    const [x, width] = share(columns, column, page.length);
+    return place(name, { x, y: top + legsHeight, width, height });
+  });
   const x = Math.min(share(columns, 2, 3)[0], columns - BACKUPS_COLUMNS_MIN);
-  const strip = { y: top + height, height: stripHeight };
-  const events = place('events', { ...strip, x: 0, width: x });
-  return [...grid, [events, place('backups', { ...strip, x, width: columns - x })]];
+  const below = { y: top + legsHeight + height, height: stripHeight };
+  const strip = [
+    place('events', { ...below, x: 0, width: x }),
+    place('backups', { ...below, x, width: columns - x }),
+  ];
+  return [legs, row, strip].filter(([first]) => first !== undefined && first.rect.height > 0);
 }
 
 function groupsOf<Item>(items: readonly Item[], size: number): Item[][] {
-  const length = size === 0 ? 0 : Math.ceil(items.length / size);
+  const length = Math.ceil(items.length / size);
   return Array.from({ length }, (_, group) => items.slice(group * size, (group + 1) * size));
 }
 

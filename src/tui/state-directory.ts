@@ -4,6 +4,7 @@
  */
 
 import type { Advice } from '../core/advice.ts';
+import type { ByteRanges } from '../core/byte-ranges.ts';
 import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
 import type { Action, Selection } from './actions/action.ts';
 import type { Source } from './watch/mirror-watch.ts';
@@ -43,6 +44,12 @@ export interface ExplainedRow {
   /** It may have a command, whose paths must not be shortened. */
   readonly isAdvice?: boolean;
 }
+
+/** Asks for the files in a region of a mirror, or for those with its unverified bytes. */
+export type FileQuery = { readonly name: string } & (
+  | { readonly region: number }
+  | { readonly unverified: ByteRanges }
+);
 
 export type CommandMessage =
   | { readonly output: string }
@@ -84,6 +91,8 @@ export interface StateDirectory {
   source(name: string): Source;
   /** The lines of `mirrorctl why` below its title; none if the mirror does not answer. */
   explain(name: string, region: number): Promise<readonly ExplainedRow[]>;
+  /** The files first, then other owners; without any, why they are unknown. Never rejects. */
+  files(query: FileQuery, signal: AbortSignal): Promise<readonly string[]>;
   /** The lines of `mirrorctl set` below its heading; each begins with its key. May reject. */
   settings(name: string): Promise<readonly string[]>;
   /** What a shell would offer for the last word. */

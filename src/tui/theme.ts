@@ -25,9 +25,10 @@ export interface Theme {
   readonly regions: Readonly<Record<RegionAppearance, ThemeColour>>;
   /** Replaces the colour of regions that are in sync while a leg does not work. */
   readonly fewerCopies: ThemeColour;
-  /** Replace the colour of clean regions that are empty, or were written lately. */
+  /** Replace the colour of clean regions that are empty, were written lately, or lie ahead of a check. */
   readonly empty: ThemeColour;
   readonly lately: ThemeColour;
+  readonly unchecked: ThemeColour;
   /** For the map of legs that are out of sync. */
   readonly missing: {
     readonly none: ThemeColour;
@@ -66,6 +67,7 @@ const DARK: Theme = {
   fewerCopies: { rgb: [98, 48, 30], ansi: 90, indexed: 52 },
   empty: { rgb: [36, 44, 44], ansi: 30, indexed: 236 },
   lately: { rgb: [76, 170, 112], ansi: 92, indexed: 71 },
+  unchecked: { rgb: [58, 74, 112], ansi: 34, indexed: 60 },
   missing: {
     none: { rgb: [36, 66, 54], ansi: 32, indexed: 22 },
     legs: [
@@ -111,6 +113,7 @@ const LIGHT: Theme = {
   fewerCopies: { rgb: [250, 200, 172], ansi: 90, indexed: 223 },
   empty: { rgb: [232, 236, 234], ansi: 37, indexed: 254 },
   lately: { rgb: [84, 176, 116], ansi: 92, indexed: 71 },
+  unchecked: { rgb: [184, 194, 228], ansi: 34, indexed: 146 },
   missing: {
     none: { rgb: [206, 226, 212], ansi: 32, indexed: 151 },
     legs: [
@@ -155,6 +158,7 @@ const SAFE: Theme = {
   },
   empty: { rgb: [34, 38, 46], ansi: 30, indexed: 236 },
   lately: { rgb: [0, 114, 178], ansi: 94, indexed: 32 },
+  unchecked: { rgb: [112, 112, 120], ansi: 37, indexed: 243 },
   missing: {
     ...DARK.missing,
     none: { rgb: [0, 52, 84], ansi: 34, indexed: 24 },

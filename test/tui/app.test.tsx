@@ -68,14 +68,18 @@ test('the region panel shows the output of why for the region under the cursor',
   const because = `${'the log says so, '.repeat(8)}and that is all`;
   directory.explanations.set(7, [
     { label: 'state:', text: 'clean' },
+    { label: 'log bit:', text: 'byte 1059, mask 0x08' },
     { label: 'because:', text: because },
     { label: 'next:', text: 'nothing', isAdvice: true },
   ]);
   await app.until(/OK/, /clean 100/);
   app.press('\t\t\t\tg7\r');
-  await app.until(/state: {4}clean[\s\S]*because: {2}the log says so/);
+  const text = await app.until(
+    /7 of 100: clean, the same on all legs.*\n.*files: +\/in-region-7\.jpg.*\n.*next: +nothing/,
+  );
+  expect(text).not.toContain('mask');
   app.press('\r');
-  await app.until(/state: {4}clean[\s\S]*and that is all[\s\S]*next: {5}nothing/);
+  await app.until(/because: +the log says so[\s\S]*and that is all/);
   app.press('g8\r');
   expect(await app.until(/ 8 clean [\s\S]*8 of 100: clean/)).not.toContain('because');
 });

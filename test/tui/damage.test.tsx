@@ -36,12 +36,12 @@ const DAMAGED: Partial<MirrorStatus> = {
 test('the screen shows damaged and healed regions, errors, coverage and the last check', async () => {
   const engine = new ScriptedEngine(REGIONS, DAMAGED);
   const directory = new ScriptedDirectory([engine]);
-  const terminal = new DashboardOnTerminal(engine, 80, 24, { directory });
+  const terminal = new DashboardOnTerminal(engine, 80, 29, { directory });
   await terminal.until(
     /^ +0 \.\.H\.\.!\.{67}$/m,
     /H healed 1 +! damaged 1/,
     /checksums cover 75\.0 %/,
-    /STATE +ERRORS +TO SYNC[\s\S]*b\.img +alive +3 +0/,
+    /STATE +ERRORS +BAD BLOCKS +TO SYNC[\s\S]*b\.img +alive +3 +3 +0/,
     /last check 3 days ago/,
     /S: settings/,
   );
@@ -60,7 +60,7 @@ test('the screen shows damaged and healed regions, errors, coverage and the last
 test('kept regions have their own look and count, and the title says what a crash costs', async () => {
   const keptRanges = [{ offset: 4 * REGION, length: 20 * REGION }];
   const engine = new ScriptedEngine(73, { keptRegions: 20, keptRanges, dirtyRegions: 0 });
-  const terminal = new DashboardOnTerminal(engine, 80, 24);
+  const terminal = new DashboardOnTerminal(engine, 80, 25);
   await terminal.until(
     / \.{8}K{40}\./,
     /clean 53 +K kept marked 20/,

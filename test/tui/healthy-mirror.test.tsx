@@ -29,7 +29,7 @@ test('the map of a healthy mirror shows its size, offsets and empty parts', asyn
   const engine = Object.assign(new ScriptedEngine(800, { sizeBytes: 400 * 2 ** 20 }), {
     findHoles: async () => [{ first: 200, count: 600 }],
   });
-  await new DashboardOnTerminal(engine).until(
+  await new DashboardOnTerminal(engine, 80, 25).until(
     /400 MiB, all 800 regions/,
     /_ empty 75 %/,
     /^ +0 \.{73}\n +73M \.{27}_{46}\n +146M _{73}$/m,

@@ -10,7 +10,7 @@ import { ScriptedEngine } from './scripted-engine.ts';
 
 const MAP_ROW = 5;
 const MAP_ROWS = 6;
-/** The map of a mirror with 800 clean regions on 80 columns. */
+/** The map of a mirror with 800 clean regions on 80×25. */
 const CLEAN_MAP = /(^.{6} \.{73}\n){5}/m;
 
 /** The cells of the map in one line, without the offsets. */
@@ -20,7 +20,7 @@ function cellsOf(lines: readonly string[]): string {
 }
 
 test('a mirror in sync is shown as ok, with every region on the map', async () => {
-  const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
+  const dashboard = new DashboardOnTerminal(new ScriptedEngine(800), 80, 25);
   const lines = await dashboard.until(/OK/, /clean 800/, CLEAN_MAP);
   expect(lines[0]).toMatch(/^ m0 {2}OK {2}=+ {2}100 % in sync {2}latency -/);
   expect(lines[1]).toContain('All data is safe on a.img and b.img.');
@@ -36,16 +36,16 @@ test('keys that the terminal echoed before the start do not displace the first r
 test('a single region out of sync is visible on the map, and n moves the cursor to it', async () => {
   const engine = new ScriptedEngine(80_000, { health: 'degraded' });
   engine.states[44_017] = 2;
-  const dashboard = new DashboardOnTerminal(engine);
+  const dashboard = new DashboardOnTerminal(engine, 80, 25);
   // In lower case, because the other regions of the cell are in sync.
   const lines = await dashboard.until(/out of sync 1 /, /^.{7}\.*x\.*$/m);
-  expect(lines[MAP_ROW + 5]?.indexOf('x')).toBe(OFFSET_COLUMNS + 35);
+  expect(lines[MAP_ROW + 3]?.indexOf('x')).toBe(OFFSET_COLUMNS + 21);
   dashboard.press('n');
   await dashboard.until(/44,017 out of sync/);
 });
 
 test('+ shows fewer regions, and 0 shows the whole mirror', async () => {
-  const dashboard = new DashboardOnTerminal(new ScriptedEngine(8000));
+  const dashboard = new DashboardOnTerminal(new ScriptedEngine(8000), 80, 25);
   await dashboard.until(/all 8,000 regions, 19 per cell/);
   dashboard.press('+');
   await dashboard.until(/regions 3,000 - 4,999 of 8,000/);
@@ -54,7 +54,7 @@ test('+ shows fewer regions, and 0 shows the whole mirror', async () => {
 });
 
 test('the wheel zooms, and a click selects a region', async () => {
-  const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
+  const dashboard = new DashboardOnTerminal(new ScriptedEngine(800), 80, 25);
   await dashboard.until(/clean 800/);
   dashboard.press('\x1b[<0;10;7M');
   await dashboard.until(/ 150 clean /);
@@ -92,7 +92,7 @@ test('if the engine runs in the same process, Ctrl-C twice closes only the dashb
 });
 
 test('closing an overlay restores the map below it', async () => {
-  const dashboard = new DashboardOnTerminal(new ScriptedEngine(800));
+  const dashboard = new DashboardOnTerminal(new ScriptedEngine(800), 80, 25);
   const before = await dashboard.until(/OK/, /clean 800/, CLEAN_MAP);
   dashboard.press('?');
   await dashboard.until(/type to search/);
@@ -104,7 +104,7 @@ test('closing an overlay restores the map below it', async () => {
 });
 
 test('an overlay that closes and opens between two frames is not painted over', async () => {
-  const terminal = new DashboardOnTerminal(new ScriptedEngine(800));
+  const terminal = new DashboardOnTerminal(new ScriptedEngine(800), 80, 25);
   await terminal.until(/OK/, CLEAN_MAP);
   terminal.press('g');
   await terminal.until(/Go to region/);
@@ -132,7 +132,7 @@ test('changes of the map do not overwrite an open overlay', async () => {
 
 test('a frozen map does not change, and is complete after an overlay was closed', async () => {
   const engine = new ScriptedEngine(800);
-  const dashboard = new DashboardOnTerminal(engine);
+  const dashboard = new DashboardOnTerminal(engine, 80, 25);
   await dashboard.until(/OK/, /clean 800/, CLEAN_MAP);
   dashboard.press('f');
   await dashboard.until(/FROZEN/);
@@ -281,7 +281,7 @@ test('a click focuses a panel, a click on its title enlarges it, escape shows al
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(100), 100, 30);
   await dashboard.until(/clean 100/);
   dashboard.press('g5\r');
-  const lines = await dashboard.until(/\* Legs.*- Region/);
+  const lines = await dashboard.until(/\* Legs[\s\S]*- Region/);
   const row = lines.findIndex((line) => line.includes('- Region')) + 1;
   dashboard.press(`\x1b[<0;70;${row + 2}M`);
   await dashboard.until(/\* Region/);

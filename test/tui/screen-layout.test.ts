@@ -2,7 +2,13 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { dotsPerCell, MapLayout, NO_SLOT } from '../../src/tui/map/map-layout.ts';
 import { OFFSET_COLUMNS } from '../../src/tui/map/offsets.ts';
-import { layOutOverview, layOutScreen, PANELS, placePanels } from '../../src/tui/screen-layout.ts';
+import {
+  layOutOverview,
+  layOutScreen,
+  PANELS,
+  type PanelName,
+  placePanels,
+} from '../../src/tui/screen-layout.ts';
 
 const screens = fc.record({
   columns: fc.integer({ min: 60, max: 250 }),
@@ -10,7 +16,7 @@ const screens = fc.record({
   focused: fc.constantFrom(...PANELS),
   needs: fc.record({
     regionCount: fc.oneof(fc.integer({ min: 1, max: 9000 }), fc.integer({ min: 1, max: 2 ** 23 })),
-    isCalm: fc.boolean(),
+    legRows: fc.integer({ min: 4, max: 12 }),
     usesGlyphs: fc.boolean(),
   }),
 });
@@ -46,15 +52,29 @@ test('the map has no empty row, and the panels fill the rest of the screen', () 
   );
 });
 
-test('at 80×24 a healthy mirror shows events and backups, and another one a larger map', () => {
-  const shown = (isCalm: boolean) =>
-    placePanels(
-      layOutScreen(80, 24, 'all', { regionCount: 80_000, isCalm, usesGlyphs: false }),
-      'legs',
-      PANELS.filter((name) => name !== 'machines'),
-    )
-      .flat()
-      .map(({ name }) => name);
-  expect(shown(true)).toEqual(['legs', 'traffic', 'events', 'backups']);
-  expect(shown(false)).toEqual(['legs', 'traffic']);
+test('the map keeps its size when a panel appears', () => {
+  fc.assert(
+    fc.property(screens, ({ columns, rows, needs }) => {
+      const mapIf = (isQuiet: boolean) =>
+        layOutScreen(columns, rows, 'all', { ...needs, isQuiet }).map;
+      expect(mapIf(false)).toEqual(mapIf(true));
+    }),
+  );
+});
+
+test('at 80×24 the legs have a row of their own, and a selected region has the next', () => {
+  const rowsWith = (...more: PanelName[]) => {
+    const needs = {
+      regionCount: 80_000,
+      usesGlyphs: false,
+      legRows: 5,
+      isQuiet: more.length === 0,
+    };
+    const panels: PanelName[] = ['legs', ...more, 'events', 'backups'];
+    const rows = placePanels(layOutScreen(80, 24, 'all', needs), 'legs', panels);
+    return rows.map((row) => row.map(({ name }) => name).join());
+  };
+  expect(rowsWith()).toEqual(['legs', 'events,backups']);
+  expect(rowsWith('traffic', 'recovery')).toEqual(['legs', 'traffic,recovery']);
+  expect(rowsWith('traffic', 'region')).toEqual(['legs', 'region']);
 });

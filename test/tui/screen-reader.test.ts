@@ -123,11 +123,13 @@ test('next and go describe the region', async () => {
   const { watch } = reader.screenReader.dashboard;
   await vi.waitFor(() => expect(watch.regionMap).not.toBe(null), WAIT_LIMIT);
   reader.screenReader.enter('next');
-  expect(await reader.until(/^log bit/)).toContain('region: 42 of 100: out of sync.');
+  expect(await reader.until(/^bytes/)).toContain(
+    'region: 42 of 100: out of sync, a leg lacks its current data.',
+  );
   reader.screenReader.enter('go');
   await reader.until(/as 4711/);
   reader.screenReader.enter('7');
-  expect(await reader.until(/^log bit/)).toContain('region: 7 of 100: clean.');
+  expect(await reader.until(/^bytes/)).toContain('region: 7 of 100: clean, the same on all legs.');
 });
 
 test('an action is described once and runs after confirmation', async () => {

@@ -11,6 +11,7 @@ import { reportSettings } from '../../src/schema/settings/setting-report.ts';
 import type {
   CommandMessage,
   ExplainedRow,
+  FileQuery,
   StateDirectory,
 } from '../../src/tui/state-directory.ts';
 import type { Source } from '../../src/tui/watch/mirror-watch.ts';
@@ -90,6 +91,14 @@ export class ScriptedDirectory implements StateDirectory {
 
   async explain(_name: string, region: number): Promise<readonly ExplainedRow[]> {
     return this.explanations.get(region) ?? [];
+  }
+
+  /** The queries for files, in order. */
+  readonly fileQueries: FileQuery[] = [];
+
+  async files(query: FileQuery): Promise<readonly string[]> {
+    this.fileQueries.push(query);
+    return 'region' in query ? [`/in-region-${query.region}.jpg`] : ['/db/unverified.sqlite'];
   }
 
   async settings() {

@@ -11,6 +11,7 @@ import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import { findStatePaths, type StatePaths } from '../../state-dir/paths.ts';
 import { seenFromHere } from '../../status/seen-from-here.ts';
 import type { Source } from '../../tui/watch/mirror-watch.ts';
+import { SpaceWatch } from '../dashboard/space-watch.ts';
 import type { Environment } from '../environment.ts';
 import { type Flags, usageError } from './parse-arguments.ts';
 
@@ -56,6 +57,7 @@ export function daemonSource(mirror: Mirror): Source {
   // Not when the daemon ends: an upgrade may have replaced the file by then.
   const stored = import('../dashboard/stored-state.ts');
   const holes = import('../dashboard/find-holes.ts');
+  const spaceWatch = new SpaceWatch();
   return {
     name: mirror.name,
     kind: 'live',
@@ -67,7 +69,8 @@ export function daemonSource(mirror: Mirror): Source {
           if (!('status' in answer)) return answer;
           const found = attempt(() => readAttached(mirror));
           const attached = found.ok ? found.value : null;
-          return { status: { ...seenFromHere(mirror.paths, answer.status), attached } };
+          const space = spaceWatch.look(attached?.mountPoint ?? null);
+          return { status: { ...seenFromHere(mirror.paths, answer.status), attached, space } };
         },
         close: () => connection.close(),
       };

@@ -14,10 +14,17 @@ import { type UnknownMirror, usableAsLegs } from '../../legs/scan-storage.ts';
 import type { FoundSource } from '../../legs/sources/next-commands.ts';
 import { Mirror } from '../../mirror/mirror.ts';
 import { formatPlace } from '../../schema/definition.ts';
+import { formatOwner, type OwnedBytes } from '../../schema/owner.ts';
 import { listMirrors, readDefinition } from '../../state-dir/definition-file.ts';
 import { locateMirror } from '../../state-dir/locate-daemon.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
-import type { Candidate, ExplainedRow, Scan, StateDirectory } from '../../tui/state-directory.ts';
+import type {
+  Candidate,
+  ExplainedRow,
+  FileQuery,
+  Scan,
+  StateDirectory,
+} from '../../tui/state-directory.ts';
 import { completeLine } from '../args/complete-line.ts';
 import { daemonSource } from '../args/find-mirror.ts';
 import type { CommandEntry } from '../command.ts';
@@ -52,6 +59,7 @@ export async function openStateDirectory(
     backups: (directory, signal) => listBackups(run, directory, signal),
     source: (name) => daemonSource(open(name)),
     explain: (name, region) => explainRegion(open(name), region).catch(() => []),
+    files: (query, signal) => listFiles(run, query, signal).catch(() => []),
     settings: async (name) => {
       const mirror = open(name);
       return formatSettings(await mirror.settings(), readDefinition(mirror.paths, name)).slice(1);
@@ -139,19 +147,49 @@ function listNames(directory: string): Promise<string[]> {
   return names;
 }
 
+/** Runs a command with `--json`. Notes may stand around its document. */
+async function runForDocument(
+  run: StateDirectory['run'],
+  words: readonly string[],
+  signal: AbortSignal,
+): Promise<{ readonly json: string; readonly output: string }> {
+  let output = '';
+  const running = run(words, Infinity, (message) => {
+    if ('output' in message) output += message.output;
+  });
+  signal.addEventListener('abort', () => running.cancel('SIGKILL'));
+  await running.exitCode;
+  return { json: /^\{.*\}$/ms.exec(output)?.[0] ?? '{}', output };
+}
+
+async function listFiles(
+  run: StateDirectory['run'],
+  query: FileQuery,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const words =
+    'region' in query
+      ? ['why', query.name, String(query.region)]
+      : ['acknowledge', query.name, '--unverified', '--dry-run'];
+  const { json } = await runForDocument(run, [...words, '--json'], signal);
+  const { owners = [], ownerNotes = [] }: { owners?: OwnedBytes[]; ownerNotes?: string[] } =
+    JSON.parse(json);
+  const names = owners
+    .flatMap((range) => range.owners)
+    .sort((one, other) => Number(other.kind === 'file') - Number(one.kind === 'file'))
+    .map(formatOwner)
+    .filter((name) => name !== '');
+  return (names.length > 0 ? [...new Set(names)] : ownerNotes).map(printable);
+}
+
 async function listBackups(
   run: StateDirectory['run'],
   directory: string,
   signal: AbortSignal,
 ): Promise<Candidate[]> {
-  let output = '';
-  const listing = run(['backup', 'list', '--json', '--', directory], Infinity, (message) => {
-    if ('output' in message) output += message.output;
-  });
-  signal.addEventListener('abort', () => listing.cancel('SIGKILL'));
-  await listing.exitCode;
-  // Notes may stand around the document.
-  const { backups, error } = JSON.parse(/^\{.*\}$/ms.exec(output)?.[0] ?? '{}');
+  const words = ['backup', 'list', '--json', '--', directory];
+  const { json, output } = await runForDocument(run, words, signal);
+  const { backups, error } = JSON.parse(json);
   if (backups === undefined) throw new Error(error?.message ?? output.trim());
   return backups.toReversed().map(({ name, at, sizeBytes, fault }: ListedBackup) => ({
     value: name,

@@ -39,7 +39,11 @@ function openForm(dashboard: Dashboard, action: Action): void {
 }
 
 export function pressInForm(dashboard: Dashboard, form: Form, key: string): void {
-  if (key === 'escape') dashboard.showOverlay(null);
+  // The command was typed in the shell, and there is no mirror to return to.
+  const isOnlyTask =
+    dashboard.settings.firstCommand !== undefined && dashboard.watch.source.name === '';
+  if (key === 'escape' && isOnlyTask) dashboard.callbacks.quit();
+  else if (key === 'escape') dashboard.showOverlay(null);
   else if (key !== 'enter') form.press(key);
   else if (form.enter()) startJob(dashboard, form.action, form);
   dashboard.changed();

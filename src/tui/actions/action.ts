@@ -2,7 +2,7 @@
 
 import { quoted } from '../../core/printable.ts';
 import { formatPlace } from '../../schema/definition.ts';
-import { shortNameOf } from '../../schema/leg-names.ts';
+import { shortNameOf, wordForLeg } from '../../schema/leg-names.ts';
 import { isFit, type LegStatus, type MirrorStatus } from '../../schema/status/mirror-status.ts';
 
 export interface Field {
@@ -128,7 +128,7 @@ export function withLegsAs(
     const { legs } = status;
     const leg =
       legs.find((one) => [String(one.index), legWord(one)].includes(value)) ??
-      legs.find((one) => shortNameOf(one, legs) === value);
+      legs.find((one) => [shortNameOf(one, legs), wordForLeg(legs, one.index)].includes(value));
     return leg === undefined ? value : wordOf(leg);
   };
   const fields = action.fields.map((field) =>

@@ -35,6 +35,7 @@ export const FEWER_COPIES_COLOUR = USE_COLOUR + USE.count;
 /** Replace the colour of clean regions. */
 export const HOLE_COLOUR = FEWER_COPIES_COLOUR + 1;
 export const LATELY_COLOUR = FEWER_COPIES_COLOUR + 2;
+export const UNCHECKED_COLOUR = FEWER_COPIES_COLOUR + 3;
 const COLOURS_MAX = 64;
 const MARK = COLOURS_MAX * COLOURS_MAX;
 const LARGE_MARK = 2 * MARK;
@@ -73,7 +74,13 @@ export const MAP_CONTENTS: Readonly<Record<MapContent, ContentType>> = {
         return map.isFreeSpace(region) ? SHADE.empty : map.shades.of(region);
       },
     },
-    colours: [HOLE_COLOUR, 0, LATELY_COLOUR, ...coloursFrom(1, REGION_APPEARANCES.length - 1)],
+    colours: [
+      HOLE_COLOUR,
+      0,
+      LATELY_COLOUR,
+      UNCHECKED_COLOUR,
+      ...coloursFrom(1, REGION_APPEARANCES.length - 1),
+    ],
     plainCount: SHADE.count,
   },
   missing: {
@@ -128,8 +135,8 @@ export function glyphCode(colour: number, isFew: boolean, isInverse: boolean): n
 }
 
 /** By appearance, then by legs out of sync, then the markers, by use, fewer copies, and the shades. Lower case: a few regions. */
-const UNICODE_GLYPHS = '·KDWHXROM!·ABCDEFGHIS   »·X123456789+ABCDEFGHI-_~';
-const ASCII_GLYPHS = '.KDWHXROM!.ABCDEFGHIS   >.X123456789+ABCDEFGHI-_~';
+const UNICODE_GLYPHS = '·KDWHXROM!·ABCDEFGHIS   »·X123456789+ABCDEFGHI-_~?';
+const ASCII_GLYPHS = '.KDWHXROM!.ABCDEFGHIS   >.X123456789+ABCDEFGHI-_~?';
 
 export function glyphOf(colour: number, ascii: boolean): string {
   return (ascii ? ASCII_GLYPHS : UNICODE_GLYPHS)[colour] ?? '?';
@@ -213,6 +220,7 @@ function themeColours(theme: Theme): (ThemeColour | null)[] {
     theme.fewerCopies,
     theme.empty,
     theme.lately,
+    theme.unchecked,
   ];
 }
 

@@ -7,6 +7,7 @@ import { findMachines } from '../../status/machines.ts';
 import { UNKNOWN } from '../format-values.ts';
 import { APPEARANCE_LABELS, FREE_SPACE_LABEL } from '../panels/region-detail.ts';
 import { type MachineWatch, USE } from '../watch/machine-watch.ts';
+import { shownCheck } from '../watch/recovery-estimate.ts';
 import {
   countCopiesLeft,
   countDamage,
@@ -21,6 +22,7 @@ import {
   HOLE_COLOUR,
   LATELY_COLOUR,
   missingColour,
+  UNCHECKED_COLOUR,
   USE_COLOUR,
 } from './cell-styles.ts';
 
@@ -95,12 +97,21 @@ export function stateItems(status: MirrorStatus, hasHead: boolean, isWide: boole
     ...(healed === 0 ? [] : [{ ...item('healed'), count: healed }]),
     ...(isOnlyOffline ? [] : [{ ...outOfSync, count: counts.nosync }]),
     ...(status.activity === 'recovering' ? [item('recovering')] : []),
-    ...(hasHead ? [{ colour: HEAD_COLOUR, label: 'recovery position' }] : []),
+    ...progressItems(status, hasHead),
     { ...waiting, count: counts.legOffline ?? 0 },
     { ...item('mismatch'), count: counts.mismatch },
     { ...item('damaged'), count: damaged },
   ];
   return items.filter(({ count, colour }) => count !== 0 || (isWide && colour <= NOSYNC));
+}
+
+function progressItems(status: MirrorStatus, hasHead: boolean): LegendItem[] {
+  const check = shownCheck(status);
+  if (check === null) return hasHead ? [{ colour: HEAD_COLOUR, label: 'recovery position' }] : [];
+  return [
+    { colour: HEAD_COLOUR, label: 'check position' },
+    { colour: UNCHECKED_COLOUR, label: 'to check', count: check.endRegion - check.nextRegion },
+  ];
 }
 
 const NOSYNC = REGION_APPEARANCES.indexOf('nosync');

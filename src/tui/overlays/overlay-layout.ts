@@ -3,7 +3,7 @@ import { padEnd, widthOf } from '../../core/text-width.ts';
 import { formLines } from '../actions/form-lines.ts';
 import { jobLines, jobTitle } from '../actions/job-lines.ts';
 import type { Dashboard } from '../dashboard.ts';
-import { truncateEnd } from '../format-values.ts';
+import { truncateApart, truncateEnd } from '../format-values.ts';
 import { EMPTY_RECT, type Rect } from '../map/painter.ts';
 import { availableCommands, findCommands, formatCommandHelp } from '../terminal/key-commands.ts';
 import {
@@ -183,12 +183,20 @@ function menuLines(overlay: OverlayOf<'menu'>, { width, height }: Size): Overlay
     Math.floor(width / 2),
     Math.max(...items.map(({ label }) => widthOf(label))),
   );
+  const labels = truncateApart(
+    items.map(({ label }) => label),
+    labelWidth,
+  );
+  const commands = truncateApart(
+    items.map(({ command = '' }) => command),
+    width - labelWidth - 2,
+  );
   const lines = shown.map(({ label, command, isAdvised }, index): OverlayLine => {
     const left =
-      command === undefined ? label : padEnd(truncateEnd(label, labelWidth), labelWidth + 2);
+      command === undefined ? label : padEnd(labels[first + index] ?? '', labelWidth + 2);
     const line = lineOf(
       { text: left, style: isAdvised ? 'warning' : 'plain' },
-      { text: truncateEnd(command ?? '', width - labelWidth - 2), style: 'faint' },
+      { text: commands[first + index] ?? '', style: 'faint' },
     );
     return first + index === selected ? { text: line.text, style: 'selected' } : line;
   });

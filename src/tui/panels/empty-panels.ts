@@ -3,6 +3,7 @@
 import type { PanelName } from '../screen-layout.ts';
 import type { Snapshot } from '../watch/mirror-watch.ts';
 import type { Sample } from '../watch/rate-samples.ts';
+import { shownCheck } from '../watch/recovery-estimate.ts';
 
 /** A chart stays this long after its last value, so that a pause of the clients moves no panel. */
 const LINGER_SECONDS = 60;
@@ -17,18 +18,13 @@ export function isPanelEmpty(name: PanelName, snapshot: Snapshot, hasCursor: boo
   switch (name) {
     case 'traffic':
       return isFlat((sample) => sample.readsPerSecond + sample.writesPerSecond);
-    case 'recovery': {
-      const isChecking = status.check?.state === 'running' || status.check?.state === 'paused';
+    case 'recovery':
       return (
-        status.activity === 'idle' && status.inSyncRegions === status.regionCount && !isChecking
+        shownCheck(status) !== null ||
+        (status.activity === 'idle' && status.inSyncRegions === status.regionCount)
       );
-    }
     case 'log':
-      return (
-        status.log.state === 'alive' &&
-        !status.dirtyRegions &&
-        isFlat((sample) => sample.logFlushesPerSecond)
-      );
+      return status.log.state === 'alive' && status.io.bottleneck !== 'log';
     default:
       return false;
   }

@@ -23,7 +23,7 @@ import {
 import { type Meaning, textColour } from '../ink-colours.ts';
 import { conditionOf, meaningOfVerdict, verdictOfFailure } from '../mirror-condition.ts';
 import type { Snapshot } from '../watch/mirror-watch.ts';
-import { doneShare, waitsForLeg } from '../watch/recovery-estimate.ts';
+import { checkedShare, doneShare, shownCheck, waitsForLeg } from '../watch/recovery-estimate.ts';
 import type { StoredState } from '../watch/stored-state.ts';
 import { ProgressBar } from './panel.tsx';
 
@@ -108,14 +108,13 @@ interface ProgressProps {
 
 /** A bar, and as many of the values as fit beside it. */
 function Progress({ dashboard, status, snapshot, width }: ProgressProps) {
-  const share = doneShare(status.recovery);
+  const check = status.activity === 'checking' ? shownCheck(status) : null;
+  const share = check === null ? doneShare(status.recovery) : checkedShare(check);
   // A bar would reassure beside a problem that recovery does not solve.
-  if ((share === 1 && status.health !== 'ok') || waitsForLeg(status))
+  if (check === null && ((share === 1 && status.health !== 'ok') || waitsForLeg(status)))
     return <Text>{`  ${formatClientLatency(snapshot)}`}</Text>;
-  const { bytesPerSecond, etaSeconds } = status.recovery;
-  const timeLeft = etaSeconds === null ? [] : [`${formatEta(etaSeconds)} left`];
-  const speed = status.activity === 'recovering' ? [formatRate(bytesPerSecond), ...timeLeft] : [];
-  const done = formatPercent(share) + (share === 1 ? ' in sync' : '');
+  const speed = describeSpeed(check ?? (status.activity === 'recovering' ? status.recovery : null));
+  const done = formatPercent(share) + (share === 1 && check === null ? ' in sync' : '');
   const [text = ''] = [speed, speed.slice(1), []]
     .map((shown) => ['', done, ...shown, formatClientLatency(snapshot)])
     .map((values) => values.join('  '))
@@ -128,6 +127,14 @@ function Progress({ dashboard, status, snapshot, width }: ProgressProps) {
       <Text>{text}</Text>
     </>
   );
+}
+
+function describeSpeed(
+  job: Pick<MirrorStatus['recovery'], 'bytesPerSecond' | 'etaSeconds'> | null,
+): string[] {
+  if (job === null) return [];
+  const timeLeft = job.etaSeconds === null ? [] : [`${formatEta(job.etaSeconds)} left`];
+  return [formatRate(job.bytesPerSecond), ...timeLeft];
 }
 
 /** The latency that 99 % of the clients' reads, or of their writes, did not exceed. */

@@ -12,7 +12,7 @@ import type { PanelProps, PanelType } from './panel.tsx';
 
 type Describe = (stored: StoredState, width: number) => readonly Paragraph[];
 
-/** A small terminal shows only the first of them, beside the legs. */
+/** A narrow terminal shows only the first two. */
 export const INACTIVE_PANELS: Readonly<Partial<Record<PanelName, PanelType>>> = {
   traffic: {
     title: 'Next activation',

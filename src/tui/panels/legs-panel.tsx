@@ -38,6 +38,26 @@ interface Column {
   readonly meaning?: (data: LegData) => Meaning | null;
 }
 
+/** A fourth digit would touch the column before it. */
+const withFewDigits = (size: string): string => size.replace(/(?<=\d{3})\.\d/, '');
+
+/** Both in bytes per second. */
+const formatSpeed = (ofClients: number | undefined, ofJob: number): string =>
+  ofClients === undefined
+    ? UNKNOWN
+    : withFewDigits(formatRate(ofClients + ofJob).replace('/s', ''));
+
+/** The samples count only the requests of clients. A resync or a check adds its own speed. */
+function jobSpeedOf({ leg, status }: LegData): { readonly read: number; readonly write: number } {
+  const { activity, recovery, check } = status;
+  const isStale = Boolean(leg.outOfSyncRegions);
+  if (leg.works === false) return { read: 0, write: 0 };
+  if (activity === 'checking')
+    return { read: isStale ? 0 : (check?.bytesPerSecond ?? 0), write: 0 };
+  const copied = activity === 'recovering' ? (recovery.bytesPerSecond ?? 0) : 0;
+  return { read: leg.primary ? copied : 0, write: isStale ? copied : 0 };
+}
+
 const BRANCH_WIDTH = 5;
 const PATH_WIDTH_MIN = 8;
 
@@ -65,22 +85,27 @@ const COLUMNS: readonly Column[] = [
     width: 11,
   },
   {
+    title: 'LIFETIME',
+    width: 9,
+    text: ({ leg }) => formatShortCount(Math.max(leg.lifetimeErrors ?? 0, countLegErrors(leg))),
+    meaning: ({ leg }) => (leg.lifetimeErrors ? 'warning' : 'faint'),
+  },
+  {
     title: 'TO SYNC',
     width: 9,
     text: ({ leg: { outOfSyncRegions: regions }, status }) =>
-      // A fourth digit would touch the column before it.
-      regions === null ? UNKNOWN : formatRegionBytes(regions, status).replace(/(?<=\d{3})\.\d/, ''),
+      regions === null ? UNKNOWN : withFewDigits(formatRegionBytes(regions, status)),
     meaning: ({ leg }) => (leg.outOfSyncRegions === 0 ? 'faint' : null),
   },
   {
     title: 'READ/S',
-    width: 11,
-    text: ({ sample }) => formatRate(sample?.readBytesPerSecond ?? null).replace('/s', ''),
+    width: 10,
+    text: (data) => formatSpeed(data.sample?.readBytesPerSecond, jobSpeedOf(data).read),
   },
   {
     title: 'WRITE/S',
-    width: 11,
-    text: ({ sample }) => formatRate(sample?.writeBytesPerSecond ?? null).replace('/s', ''),
+    width: 10,
+    text: (data) => formatSpeed(data.sample?.writeBytesPerSecond, jobSpeedOf(data).write),
   },
   { title: 'MEDIAN', width: 8, text: ({ sample }) => formatLatency(sample?.p50Micros ?? null) },
   { title: 'LATENCY', width: 8, text: ({ sample }) => formatLatency(sample?.p99Micros ?? null) },
@@ -121,22 +146,23 @@ const PRIORITIES = [
   ...[
     'STATE',
     'ERRORS',
-    'SUMS',
     'TO SYNC',
+    'LIFETIME',
+    'LATENCY',
+    'WRITE/S',
+    'READ/S',
+    'SUMS',
     'BAD BLOCKS',
     'PING',
     'DROPS',
-    'LATENCY',
     'QUEUE',
-    'WRITE/S',
-    'READ/S',
     'MEDIAN',
   ],
   ...['READ ERR', 'WRITE ERR', 'COPY ERR', 'FLUSH ERR'],
 ];
 const ERROR_COLUMNS = ['READ ERR', 'WRITE ERR', 'COPY ERR', 'FLUSH ERR'];
 /** Only a daemon has values for the others. */
-const STORED_COLUMNS = ['STATE', 'BAD BLOCKS'];
+const STORED_COLUMNS = ['STATE', 'BAD BLOCKS', 'LIFETIME'];
 
 export function LegsPanel(props: PanelProps) {
   const { dashboard, status, width, height } = props;
@@ -281,6 +307,7 @@ function columnsFor(panelWidth: number, status: MirrorStatus): readonly Column[]
   const hasRemoteLeg = legs.some(({ connection }) => connection !== null);
   const columns = [...COLUMNS, ...(hasRemoteLeg ? CONNECTION_COLUMNS : [])]
     .filter(({ title }) => title !== 'BAD BLOCKS' || countsFailedChecksums(status))
+    .filter(({ title }) => title !== 'LIFETIME' || legs.some((leg) => leg.lifetimeErrors))
     .filter(({ title }) => title !== 'SUMS' || legs.some(({ sums }) => sums !== undefined))
     .map((column) => (column.title === 'STATE' ? { ...column, width: stateWidth } : column));
   const fitting = new Set<string>();

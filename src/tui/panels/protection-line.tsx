@@ -1,8 +1,10 @@
-/** The row above the keys: whether checksums, alerts and backups are on. */
+/** The row above the keys: whether checksums, alerts and backups are on, and how full the file system is. */
 
 import { Text } from 'ink';
 import { printable } from '../../core/printable.ts';
+import { formatBytes } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
+import type { ShownStatus } from '../../schema/status/mirror-status.ts';
 import { formatProtection, type Protection, protectionsOf } from '../../status/protections.ts';
 import type { Dashboard } from '../dashboard.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
@@ -28,6 +30,7 @@ export function ProtectionLine({ dashboard }: { readonly dashboard: Dashboard })
   const choices = wordingsOf(protections);
   const fits = (texts: string[]): boolean => widthOf(texts.join(GAP)) < dashboard.layout.columns;
   const texts = choices.find(fits) ?? choices.at(-1) ?? [];
+  const space = wordingsOfSpace(snapshot.status).find((text) => fits([...texts, text]));
   return (
     <Text wrap="truncate">
       {protections.map((one, index) => (
@@ -35,8 +38,17 @@ export function ProtectionLine({ dashboard }: { readonly dashboard: Dashboard })
           {`${index === 0 ? ' ' : GAP}${texts[index]}`}
         </Text>
       ))}
+      {space === undefined ? '' : GAP + space}
     </Text>
   );
+}
+
+/** The longest comes first. The share is rounded up, as in `df`. */
+function wordingsOfSpace({ space }: ShownStatus): string[] {
+  if (space === undefined) return [];
+  const { usedBytes, freeBytes } = space;
+  const used = `${Math.ceil((100 * usedBytes) / Math.max(1, usedBytes + freeBytes))} % used`;
+  return [`file system ${used}, ${formatBytes(freeBytes)} free`, `file system ${used}`, used];
 }
 
 function meaningOf({ state, flaw }: Protection): Meaning {

@@ -1,7 +1,6 @@
 /** Panel with progress, speed and estimated end of recovery, and a slider for its limit. */
 
 import { Text } from 'ink';
-import { formatCount } from '../../core/sizes.ts';
 import { isUnknown, type MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { formatEta, formatPercent, formatRate, formatRegionBytes } from '../format-values.ts';
 import { type Meaning, textColour } from '../ink-colours.ts';
@@ -27,8 +26,7 @@ export function RecoveryPanel(props: PanelProps) {
   const left = totalRegions - (doneRegions ?? totalRegions);
   const counts = left > 0 ? ` ${formatRegionBytes(left, status)} to go` : '';
   const percent = ` ${formatPercent(share).padStart(6)}`;
-  if (waitsForLeg(status) && checkText(status) === null)
-    return <Text {...textColour(dashboard, 'warning')}>{NO_LEG}</Text>;
+  if (waitsForLeg(status)) return <Text {...textColour(dashboard, 'warning')}>{NO_LEG}</Text>;
   return (
     <>
       <Text wrap="truncate">
@@ -73,25 +71,9 @@ function stateText(status: MirrorStatus): StateText {
   const { doneRegions, totalRegions } = status.recovery;
   // Regions that are out of sync only on offline legs cannot be copied.
   const isIncomplete = (doneRegions ?? totalRegions) < totalRegions;
-  return (
-    checkText(status) ??
-    (isIncomplete
-      ? ['waits for an offline leg; [a] actions', 'warning']
-      : ['nothing to copy', 'good'])
-  );
-}
-
-/** A check runs only while there is nothing to recover. */
-function checkText({ check }: MirrorStatus): StateText | null {
-  if (check?.state !== 'running' && check?.state !== 'paused') return null;
-  const { state, firstRegion, nextRegion, endRegion, differentRegions } = check;
-  const share = (nextRegion - firstRegion) / Math.max(1, endRegion - firstRegion);
-  const isPaused = state === 'paused';
-  const eta = isPaused ? '' : `, ${formatEta(check.etaSeconds)}`;
-  const mismatches = `${formatCount(differentRegions)} ${differentRegions === 1 ? 'mismatch' : 'mismatches'}`;
-  const doing = check.waitsFor === undefined ? 'checking' : 'check waits at';
-  const text = `${isPaused ? 'check paused' : doing} ${formatPercent(share)}, ${mismatches}${eta}`;
-  return [text, differentRegions > 0 ? 'bad' : isPaused ? 'warning' : 'accent'];
+  return isIncomplete
+    ? ['waits for an offline leg; [a] actions', 'warning']
+    : ['nothing to copy', 'good'];
 }
 
 function Slider({ dashboard, status }: PanelProps) {

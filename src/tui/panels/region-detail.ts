@@ -5,7 +5,6 @@
 
 import { bytesIn, commonBytes } from '../../core/byte-ranges.ts';
 import { formatBytes, formatCount } from '../../core/sizes.ts';
-import { cleanBitPosition } from '../../engine/log/disk-format.ts';
 import { shortNameOf } from '../../schema/leg-names.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { formatElapsed } from '../format-values.ts';
@@ -27,6 +26,19 @@ export const APPEARANCE_LABELS: Readonly<Record<RegionAppearance, string>> = {
 };
 
 export const FREE_SPACE_LABEL = 'free space';
+
+const MEANINGS: Readonly<Record<RegionAppearance, string>> = {
+  clean: 'the same on all legs',
+  kept: 'in sync but in a busy extent',
+  dirty: 'in sync but written lately',
+  writing: 'in sync and in use',
+  nosync: 'a leg lacks its current data',
+  recovering: 'being copied',
+  legOffline: 'that leg has missed a write',
+  mismatch: 'the legs differ',
+  healed: 'corrupt blocks were repaired',
+  damaged: 'a leg has corrupt blocks',
+};
 
 const NEXT_STEPS: Readonly<Record<RegionAppearance, string>> = {
   clean: 'marked in the log before the next write',
@@ -56,7 +68,6 @@ export function describeRegion(
   const first = region * status.regionSizeBytes;
   const end = Math.min(status.sizeBytes, first + status.regionSizeBytes);
   const isPaused = appearance === 'nosync' && status.recovery.paused;
-  const bit = regionMap.isClean(region) ? 'set' : 'not set';
   const missing = regionMap.missing[region] ?? 0;
   const legs = status.legs.filter(({ index }) => (missing >> index) & 1);
   const count = formatCount(regionMap.regionCount);
@@ -71,13 +82,12 @@ export function describeRegion(
     ['next', isPaused ? 'recovery is paused; p resumes' : next],
     ...describeTime('written', regionMap.writtenAt(region), now),
     ['bytes', `${formatCount(first)} to ${formatCount(end - 1)}`],
-    ['log bit', status.log.type === 'core' ? 'in memory only' : formatLogBit(region, bit)],
   ];
 }
 
 function describeAppearance(appearance: RegionAppearance, isFreeSpace: boolean): [string, string] {
   if (isFreeSpace && appearance === 'clean') return [FREE_SPACE_LABEL, 'made equal by recovery'];
-  return [APPEARANCE_LABELS[appearance], NEXT_STEPS[appearance]];
+  return [`${APPEARANCE_LABELS[appearance]}, ${MEANINGS[appearance]}`, NEXT_STEPS[appearance]];
 }
 
 /** Returns a label and a value for each leg with wrong data in the region. */
@@ -97,13 +107,6 @@ export function describeDamage(
 function describeTime(label: string, at: number | null, now: number): [string, string][] {
   if (at === null) return [];
   return [[label, now - at < 1 ? 'just now' : `${formatElapsed(now - at)} ago`]];
-}
-
-/** The log has a bit for each region; it is set if the region is clean. */
-function formatLogBit(region: number, bit: string): string {
-  const { byte, mask } = cleanBitPosition(region);
-  const digits = mask.toString(16).padStart(2, '0');
-  return `byte ${formatCount(byte)}, mask 0x${digits}: ${bit}`;
 }
 
 /** What `mirrorctl why` says about the region under the cursor; refreshed regularly. */

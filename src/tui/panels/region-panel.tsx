@@ -36,28 +36,38 @@ export function RegionPanel(props: PanelProps) {
 function rowsFor({ dashboard, status, width }: PanelProps): readonly ExplainedRow[] | null {
   const { explanation, map, watch } = dashboard;
   if (map.cursor === null || watch.regionMap === null) return null;
-  if (explanation.region === map.cursor && explanation.lines.length > 0) {
-    const lines = explanation.lines.map((line) =>
-      line.isAdvice ? line : { ...line, text: formatSentence(line.text, status) },
-    );
-    // `why` names the damage in a line that a small panel does not reach.
-    return wrapExplanation(lines, describeDamage(map.cursor, status), width);
-  }
-  const detail = describeRegion(map.cursor, watch.regionMap, status, watch.now);
-  const labelWidth = Math.max(...detail.map(([label]) => label.length)) + 1;
-  return detail.map(([label, text]) => ({ label: label.padEnd(labelWidth), text }));
+  const [[, state] = ['', ''], ...detail] = describeRegion(
+    map.cursor,
+    watch.regionMap,
+    status,
+    watch.now,
+  );
+  const toRow = ([label, text]: readonly [string, string]): ExplainedRow => ({
+    label: `${label}:`,
+    text,
+  });
+  const canAsk = dashboard.settings.directory !== null && watch.source.kind === 'live';
+  const files = canAsk ? [toRow(['files', dashboard.regionFiles.text])] : [];
+  const lines = (explanation.region === map.cursor ? explanation.lines : []).map((line) =>
+    line.isAdvice ? line : { ...line, text: formatSentence(line.text, status) },
+  );
+  if (lines.length === 0)
+    return wrapRows([toRow(['region', state]), ...files, ...detail.map(toRow)], width);
+  // A small panel shows only four rows, so the state, the files and the next step come first.
+  const damage = describeDamage(map.cursor, status).map(toRow);
+  const next = lines.filter(({ isAdvice }) => isAdvice);
+  const rest = lines.filter((line) => !line.isAdvice && !LEFT_OUT.includes(line.label));
+  return wrapRows([toRow(['region', state]), ...damage, ...files, ...next, ...rest], width);
 }
 
+/** The first row has the state in words, and the place in the log is of use only in `why`. */
+const LEFT_OUT = ['state:', 'log bit:'];
+
 /** Lines have a label and a text in two columns; long texts continue in their column. */
-function wrapExplanation(
-  lines: readonly ExplainedRow[],
-  first: readonly (readonly [label: string, text: string])[],
-  width: number,
-): readonly ExplainedRow[] {
-  const labelWidth = Math.max(...lines.map(({ label }) => label.length)) + 2;
+function wrapRows(lines: readonly ExplainedRow[], width: number): readonly ExplainedRow[] {
+  const labelWidth = Math.max(...lines.map(({ label }) => label.length)) + 1;
   const textWidth = Math.max(TEXT_WIDTH_MIN, width - labelWidth);
-  const added = first.map(([label, text]) => ({ label: `${label}:`, text }));
-  return [...added, ...lines].flatMap((line) =>
+  return lines.flatMap((line) =>
     wrapText(line.text, textWidth).map((text, index) => ({
       label: (index === 0 ? line.label : '').padEnd(labelWidth),
       text,

@@ -103,7 +103,7 @@ export const KEY_COMMANDS: readonly KeyCommand[] = [
   onMap('next damage', ['D'], null, 'go to the next damaged or healed region', (dashboard) =>
     findRegion(dashboard, 1, indexesOf('damaged', 'healed'), 'no region is damaged or healed'),
   ),
-  onMap('head', ['H'], null, 'go to the position of recovery', ({ map }) =>
+  onMap('head', ['H'], null, 'go to the position of the resync or check', ({ map }) =>
     map.setCursor(map.canvas.head),
   ),
   onMap('go', ['g'], 'go', 'go to a region by number or @OFFSET', (dashboard) =>

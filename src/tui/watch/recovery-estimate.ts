@@ -1,4 +1,5 @@
-/** The progress of recovery. Its speed and the time left are those that the daemon reports. */
+/** The progress of a resync or a check. Its speed and the time left are those that the daemon reports. */
+import type { CheckStatus } from '../../schema/check-report.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 
 /** The share of the regions that recovery has done, from 0 to 1; null: unknown. */
@@ -6,6 +7,16 @@ export function doneShare({ doneRegions, totalRegions }: MirrorStatus['recovery'
   if (doneRegions === null) return null;
   return Math.max(0, Math.min(1, doneRegions / Math.max(1, totalRegions)));
 }
+
+/** The check that runs or is paused. Null: there is none, or a resync has precedence. */
+export function shownCheck({ check, activity, active }: MirrorStatus): CheckStatus | null {
+  const isUnfinished = check?.state === 'running' || check?.state === 'paused';
+  const isResyncing = activity === 'recovering' || activity === 'paused';
+  return active && isUnfinished && !isResyncing ? check : null;
+}
+
+export const checkedShare = ({ firstRegion, nextRegion, endRegion }: CheckStatus): number =>
+  (nextRegion - firstRegion) / Math.max(1, endRegion - firstRegion);
 
 /** Recovery can do nothing until a leg works again or is replaced, so there is no progress to show. */
 export function waitsForLeg({ recoverableRegions, legs }: MirrorStatus): boolean {

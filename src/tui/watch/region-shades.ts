@@ -1,5 +1,6 @@
 /**
- * What tells the clean regions of a map apart: a region is empty, holds data, or was written lately.
+ * What tells the clean regions of a map apart: a region is empty, holds data, was written lately, or
+ * lies ahead of a check.
  * Writes are known from the map that the dashboard polls anyway, and so only since it was opened.
  * The dashboard also finds the empty parts itself (hole-watch.ts), so the daemon does nothing for the shades.
  */
@@ -7,7 +8,7 @@
 import type { RegionRange } from '../../core/region-geometry.ts';
 
 /** Where the regions of a cell differ, the later one gets a mark. */
-export const SHADE = { empty: 0, data: 1, lately: 2, count: 3 } as const;
+export const SHADE = { empty: 0, data: 1, lately: 2, unchecked: 3, count: 4 } as const;
 
 export const LATELY_SECONDS = 300;
 /** Aging visits every region, so it happens in steps. */
@@ -23,6 +24,8 @@ export class RegionShades {
   latelyCount = 0;
   /** In seconds; 0: never. */
   lastWriteAt = 0;
+  /** The regions that an unfinished check has still to compare. */
+  #unchecked = { first: 0, end: 0 };
   /** By region: 1 if it is a hole. */
   readonly #isEmpty: Uint8Array;
   /** By region: for how many more steps it counts as written lately. */
@@ -35,11 +38,22 @@ export class RegionShades {
   }
 
   of(region: number): number {
+    if (region >= this.#unchecked.first && region < this.#unchecked.end) return SHADE.unchecked;
     if (this.#isEmpty[region] === 1) return SHADE.empty;
     return this.#stepsLeft[region] ? SHADE.lately : SHADE.data;
   }
 
+  setUnchecked(first: number, end: number, changed: Changed): void {
+    const before = this.#unchecked;
+    this.#unchecked = { first, end };
+    // Between the two starts and between the two ends lies all that has changed.
+    if (first !== before.first)
+      changed(Math.min(first, before.first), Math.abs(first - before.first));
+    if (end !== before.end) changed(Math.min(end, before.end), Math.abs(end - before.end));
+  }
+
   isUniform(first: number, end: number): boolean {
+    if (Object.values(this.#unchecked).some((edge) => edge > first && edge < end)) return false;
     return isUniform(this.#isEmpty, first, end) && isUniform(this.#stepsLeft, first, end);
   }
 

@@ -227,11 +227,6 @@ export class RegionMap {
     return areUniform && this.shades.isUniform(first, end);
   }
 
-  /** Whether the log records the region as clean, whatever its appearance is. */
-  isClean(region: number): boolean {
-    return REGION_STATES[this.#states[region] ?? 0] === 'clean' && this.#isKept[region] !== 1;
-  }
-
   isInSync(region: number): boolean {
     return (this.#states[region] ?? 0) < NOSYNC_STATE;
   }

@@ -5,6 +5,7 @@ import {
   HEAD_COLOUR,
   HOLE_COLOUR,
   LATELY_COLOUR,
+  UNCHECKED_COLOUR,
 } from '../../../src/tui/map/cell-styles.ts';
 import { APPEARANCE_LABELS } from '../../../src/tui/panels/region-detail.ts';
 import { REGION_APPEARANCES } from '../../../src/tui/watch/region-states.ts';
@@ -26,7 +27,8 @@ const MEANINGS: Readonly<Record<string, readonly [color: string, meaning: string
   writing: ['light yellow', 'written in the last second'],
   'out of sync': ['purple', 'still to be copied'],
   recovering: ['blue', 'being copied'],
-  'recovery position': ['pale blue', 'how far the resync has come'],
+  'recovery position': ['pale blue', 'how far the resync or check has come'],
+  'to check': ['slate blue', 'clean, and not yet reached by the check'],
   'one copy': ['brown', 'a leg does not work, but has missed no write here'],
   'leg offline': ['red', 'that leg has missed a write here'],
   mismatch: ['pink', 'a check found that the legs differ'],
@@ -36,6 +38,7 @@ const MEANINGS: Readonly<Record<string, readonly [color: string, meaning: string
 
 /** The legend has these words for the same colors, too. */
 const OTHER_WORDS: Readonly<Record<string, string>> = {
+  'recovery position': 'check position',
   'one copy': 'fewer copies',
   'leg offline': 'leg failing',
 };
@@ -46,6 +49,7 @@ const COLOURS = [
   ),
   ['empty', HOLE_COLOUR],
   ['written lately', LATELY_COLOUR],
+  ['to check', UNCHECKED_COLOUR],
   ['recovery position', HEAD_COLOUR],
   ['one copy', FEWER_COPIES_COLOUR],
 ] as const;

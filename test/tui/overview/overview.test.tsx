@@ -103,7 +103,7 @@ test('more mirrors than rows scroll, and a click selects the mirror in its row',
 
 test('Esc returns to the mirror on which M was pressed, with its map', async () => {
   const { directory } = directoryOf([listed('a'), listed('m0')]);
-  const terminal = new DashboardOnTerminal(new ScriptedEngine(800), 80, 24, { directory });
+  const terminal = new DashboardOnTerminal(new ScriptedEngine(800), 80, 25, { directory });
   await terminal.until(/clean 800/);
   terminal.press('M');
   await terminal.until(/2 OK/, /Legs of m0/, without('\\.{20}'));

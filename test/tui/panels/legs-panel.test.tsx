@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { LegStatus } from '../../../src/schema/status/mirror-status.ts';
 import { formatVisibleLegs, LegsPanel } from '../../../src/tui/panels/legs-panel.tsx';
+import type { Sample } from '../../../src/tui/watch/rate-samples.ts';
 import { RUNNING } from '../../schema/status/mirror-status-example.ts';
 import { dashboardIn, textOfPanel } from '../render-dashboard.tsx';
 
@@ -16,7 +17,7 @@ function withFailedLeg(): Partial<typeof RUNNING> {
 test('a row shows state, errors and out-of-sync regions of a leg; a star marks the primary', () => {
   const dashboard = dashboardIn({ status: withFailedLeg() });
   const [heading, first, second] = linesOf(dashboard, 60);
-  expect(heading).toMatch(/^ {5}LEG +STATE +ERRORS +TO SYNC +LATENCY +QUEUE$/);
+  expect(heading).toMatch(/^ {5}LEG +STATE +ERRORS +TO SYNC +WRITE\/S +LATENCY$/);
   expect(first).toMatch(/^ \| \* \/data\/a\.img +alive +0 +0 /);
   expect(second).toMatch(/^ ` {3}\/data\/b\.img +failing +3 +10 MiB /);
 });
@@ -52,7 +53,7 @@ test('for a leg on another machine, server, round-trip time and reconnects are s
     first,
     { ...second, path: 'nbds://mirror@host2/b?tls-psk-file=/etc/mirror.psk', connection },
   ];
-  const [heading, local, remote] = linesOf(dashboardIn({ status: { legs } }), 70);
+  const [heading, local, remote] = linesOf(dashboardIn({ status: { legs } }), 88);
   expect(heading).toMatch(/TO SYNC .*PING +DROPS$/);
   expect(local).toMatch(/alive .* – +–$/);
   expect(remote).toMatch(/ host2 +alive .* 400 µs +3$/);
@@ -91,7 +92,7 @@ test('the name of a spare is not cut while its row has room', () => {
 
 test('one long path gives all legs their short names', () => {
   const legs = RUNNING.legs.with(1, { ...RUNNING.legs[1], path: `${'/long'.repeat(20)}/b.img` });
-  expect(linesOf(dashboardIn({ status: { legs } }), 60).join('\n')).not.toContain('/');
+  expect(linesOf(dashboardIn({ status: { legs } }), 60).join('\n')).not.toMatch(/\/(?!S)/);
 });
 
 test('an inactive mirror has the names of the active one, and room for the state of a spare', () => {
@@ -101,4 +102,22 @@ test('an inactive mirror has the names of the active one, and room for the state
     expect.stringMatching(/ a\.img +alive/),
     expect.stringMatching(/ s\.img +spare, too-small$/),
   ]);
+});
+
+test('80 columns have room for speed and latency, and for the errors that were acknowledged', () => {
+  const legs = RUNNING.legs.map((leg) => ({ ...leg, lifetimeErrors: 17 * leg.index }));
+  const [heading, , second] = linesOf(dashboardIn({ status: { legs } }), 78);
+  expect(heading).toMatch(/ERRORS +LIFETIME +TO SYNC +READ\/S +WRITE\/S +LATENCY/);
+  expect(second).toMatch(/b\.img +alive +0 +17 /);
+});
+
+test('a resync counts as reads of the primary and writes of the stale leg', () => {
+  const legs = RUNNING.legs.map((leg) => ({ ...leg, outOfSyncRegions: 2 * leg.index }));
+  const recovery = { ...RUNNING.recovery, bytesPerSecond: 3 * 2 ** 20 };
+  const ofClients = { readBytesPerSecond: 0, writeBytesPerSecond: 2 ** 20, inFlight: 0 };
+  const samples = [{ at: 1, legs: [ofClients, ofClients] } as unknown as Sample];
+  const status = { legs, recovery, activity: 'recovering' } as const;
+  const [, primary, stale] = linesOf(dashboardIn({ status, samples }), 78);
+  expect(primary).toMatch(/ 3 MiB +1 MiB /);
+  expect(stale).toMatch(/ 0 bytes +4 MiB /);
 });

@@ -56,13 +56,12 @@ test('the region panel describes the region under the cursor', () => {
   const dashboard = dashboardIn({ states: [7, 1, 2], missing: [7, 1, 2] });
   expect(textOfPanel(RegionPanel, dashboard, 60, 8)).toMatch(/^No region is selected\./);
   dashboard.map.setCursor(7);
-  const lines = textOfPanel(RegionPanel, dashboard, 60, 8).trimEnd().split('\n');
+  const lines = textOfPanel(RegionPanel, dashboard, 78, 8).trimEnd().split('\n');
   expect(lines.map((line) => line.replace(/ +/g, ' '))).toEqual([
-    'region 7 of 128: out of sync',
-    'out of sync on b.img',
-    'next will be copied',
-    'bytes 3,670,016 to 4,194,303',
-    expect.stringMatching(/^log bit byte [\d,]+, mask 0x80: not set$/),
+    'region: 7 of 128: out of sync, a leg lacks its current data',
+    'out of sync on: b.img',
+    'next: will be copied',
+    'bytes: 3,670,016 to 4,194,303',
   ]);
 });
 

@@ -9,10 +9,6 @@ function linesFor(status: Partial<MirrorStatus>): string[] {
 }
 
 const recovery = { ...RUNNING.recovery, doneRegions: 32, bytesPerSecond: 2 ** 20, etaSeconds: 48 };
-const CHECK = {
-  ...{ state: 'running', firstRegion: 0, nextRegion: 64, endRegion: 128, differentRegions: 2 },
-  etaSeconds: 5,
-} as const;
 
 test('the panel shows progress, speed and time left', () => {
   const lines = linesFor({ activity: 'recovering', recovery: { ...recovery, active: true } });
@@ -33,13 +29,6 @@ test.each<[string, string, Partial<MirrorStatus>]>([
   ['only offline legs are out of sync', 'waits for an offline leg; [a] actions', { recovery }],
 ])('if %s, the panel shows: %s', (_, text, status) => {
   expect(linesFor(status)[1]).toBe(text);
-});
-
-test('the panel shows the progress of a check while there is nothing to copy', () => {
-  const check = CHECK as unknown as MirrorStatus['check'];
-  expect(linesFor({ check })[1]).toBe('checking 50.0 %, 2 mismatches, 0:00:05');
-  const paused = { ...CHECK, state: 'paused', differentRegions: 1 } as unknown as typeof check;
-  expect(linesFor({ check: paused })[1]).toBe('check paused 50.0 %, 1 mismatch');
 });
 
 test('the slider shows a limit in percent, and a limit in bytes as text', () => {

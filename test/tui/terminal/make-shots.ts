@@ -62,7 +62,7 @@ const WHILE_RECOVERING: readonly Session[] = [
     rows: 48,
     shots: [
       { name: 'recovering', wanted: BUSY },
-      { name: 'zoomed', keys: 'g34000\r+++', wanted: /regions 33,[\s\S]*because:/ },
+      { name: 'zoomed', keys: 'g34000\r+++', wanted: /regions 33,[\s\S]*files: +(?!searching)\w/ },
     ],
   },
   {
@@ -147,6 +147,13 @@ const AFTER_DAMAGE: Session = {
   shots: [{ name: 'damaged', keys: 'n', wanted: /healed \d[\s\S]*damaged: / }],
 };
 
+const CHECKING: Session = {
+  args: ['tui', 'vm1'],
+  columns: 120,
+  rows: 32,
+  shots: [{ name: 'checking', wanted: /checking .* [3-9]\d\.\d %[\s\S]*to check \d/ }],
+};
+
 const HEALTHY: Session = {
   args: ['tui', 'vm1'],
   columns: 120,
@@ -163,6 +170,8 @@ async function showHealthy(target: string): Promise<void> {
   await execa(MIRRORCTL, ['deactivate', 'vm1']);
   await execa(MIRRORCTL, ['activate', 'vm1', '--detach']);
   await runSession(HEALTHY, target, () => write('0 2M', '90M 9M', '320M 28M', '560M 3M'));
+  await execa(MIRRORCTL, ['check', 'vm1', '--throttle', '30MiB/s', '--no-wait']);
+  await runSession(CHECKING, target);
 }
 
 /** Damages one leg in some blocks and both in another, and lets a check find them. */
