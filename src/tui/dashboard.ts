@@ -410,7 +410,9 @@ export class Dashboard {
       if (lacksMachines && [map.content, this.focusedPanel].includes('machines'))
         this.showMachines(false);
       watch.machines.update(map.content === 'machines' && this.overview === null);
-      map.canvas.head = findHead(watch);
+      const [before, head] = [map.canvas.head, findHead(watch)];
+      map.canvas.head = head;
+      if (head !== before) map.paint();
       this.#explainRegion();
       if (drawn !== null && map.cursor === null && looksAlike(drawn, watch.snapshot)) return;
       drawn = watch.snapshot;

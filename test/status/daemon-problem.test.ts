@@ -38,11 +38,13 @@ test.each([
   ['inactive', 'leg-unusable'],
   ['active', 'leg-failed'],
 ])('a piped status prints each step once, and none that clears incidents: %s, %s', (state, id) => {
-  const incidents = [{ kind: 'crash', path: null, count: 1, at: '2027-01-01T00:00:00Z', text: 'x' }];
+  const incidents = [
+    { kind: 'crash', path: null, count: 1, at: '2027-01-01T00:00:00Z', text: 'x' },
+  ];
   const status = { ...buildStatus(observe(state, id)), ...HERE, incidents };
   const text = formatStatus(status).join('\n');
   expect(status.advice).not.toEqual([]);
   const commands = status.advice.flatMap(({ text, sentence }) => text.slice(sentence.length) || []);
-    for (const one of [status.verdict.step, ...commands]) expect(text.split(one)).toHaveLength(2);
+  for (const one of [status.verdict.step, ...commands]) expect(text.split(one)).toHaveLength(2);
   expect(text).not.toContain('acknowledge');
 });

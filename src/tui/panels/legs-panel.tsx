@@ -232,14 +232,15 @@ export function formatVisibleLegs(props: PanelProps): string {
   return inSeconds === null ? 'no takeover' : `spare in ${formatDuration(inSeconds)}`;
 }
 
-/** Names the last check while a problem replaces it in the second row of the screen. */
-export function formatLegsFooter({ status }: PanelProps): string {
+/** Names the last check and backup while a problem or a panel may hide them elsewhere. */
+export function formatLegsFooter({ dashboard, status }: PanelProps): string {
   const { attention, checkSchedule, backup } = status;
   const parts = [
     backup && formatLastBackup(backup, status),
     checkSchedule && formatLastCheck(status),
   ];
-  return attention.status === '' ? '' : parts.filter(Boolean).join('; ');
+  const isShownElsewhere = attention.status === '' && dashboard.layout.stripHeight > 0;
+  return isShownElsewhere ? '' : parts.filter(Boolean).join('; ');
 }
 
 interface SpareRowProps {
