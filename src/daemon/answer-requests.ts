@@ -215,11 +215,11 @@ export class RequestHandler {
   }
 
   async #change(request: ChangeRequest, dryRun: boolean): Promise<ControlAnswer> {
-    const { change, growLegs, confirmed } = request;
+    const { change, growLegs, confirmed, acceptedLoss } = request;
     if (change.change !== 'setPolicies') this.#refuseIfReadOnly();
     const newFile = dryRun ? request.newFile : undefined;
     const apply = (): Promise<ChangePlan> =>
-      this.#activeStore.change({ change, growLegs, newFile, confirmed }, dryRun);
+      this.#activeStore.change({ change, growLegs, newFile, confirmed, acceptedLoss }, dryRun);
     const endsHold = change.change === 'setPolicies' && change.policies.holdOnFailure === false;
     return { plan: await (endsHold && !dryRun ? this.#withoutHold(apply) : apply()) };
   }

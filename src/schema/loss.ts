@@ -67,5 +67,10 @@ function isConfirmed({ kind, leg, ranges, identity }: LossItem, confirmed: Loss)
 export function refuseFurtherLoss(loss: Loss, confirmed: Loss, words: string | null): void {
   if (loss.every((item) => isConfirmed(item, confirmed))) return;
   const message = `nothing was changed, because more would be lost than was confirmed${words === null ? '' : `: ${words}`}`;
-  throw new MirrorError('MIRROR_BUSY', message, {}, 'to see the new plan, repeat the command');
+  throw new MirrorError(
+    'MIRROR_BUSY',
+    message,
+    {},
+    'run the command again to see what would be lost now',
+  );
 }

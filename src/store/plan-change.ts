@@ -116,7 +116,7 @@ export interface PlannedChange extends NextMirror {
  */
 export async function planChange(
   mirror: ChangeableMirror,
-  { change: asked, growLegs, confirmed }: ChangeRequest,
+  { change: asked, growLegs, confirmed, acceptedLoss }: ChangeRequest,
 ): Promise<PlannedChange> {
   const { stateFile } = mirror;
   const before = withMovedLeg(mirror.definition, asked);
@@ -126,8 +126,10 @@ export async function planChange(
   const words = (last: PlannedChange['answer']): string | null =>
     joinLosses(formatAnswer(mirror, change, last), formatLoneLeg(before, definition, last));
   const loss = words(answer);
-  const losses = [...lossIn(mirror.definition, answer), ...findOverwritten(before, definition)];
+  const losses = [...lossIn(mirror.definition, answer), ...findFilledLegs(before, definition)];
   if (confirmed !== undefined) refuseFurtherLoss(losses, confirmed, loss);
+  else if (acceptedLoss !== undefined && loss !== null && loss !== acceptedLoss)
+    refuseFurtherLoss(losses, [], loss);
   const isLarger = definition.sizeBytes > before.sizeBytes;
   const hasAddedLeg = previousLegs(before, definition).includes(null);
   if (isLarger || hasAddedLeg || change.change === 'moveLeg')
@@ -163,7 +165,7 @@ export async function planChange(
 }
 
 /** The legs that get a complete copy. For `leg clear`, that depends on what is at the path. */
-function findOverwritten(before: MirrorDefinition, next: MirrorDefinition): Loss {
+function findFilledLegs(before: MirrorDefinition, next: MirrorDefinition): Loss {
   const previous = previousLegs(before, next);
   const added = next.legs.filter((_, leg) => previous[leg] === null);
   return added.map((leg) => lossOf('content', formatPlace(leg), wholeOf(next)));

@@ -2,9 +2,11 @@ import { expect, test } from 'vitest';
 import { type CommandWords, command, formatAdvice, step } from '../../src/core/advice.ts';
 import { MirrorError } from '../../src/core/errors.ts';
 import { ANY_LEG, commandOf, commandTo, operationOf } from '../../src/core/operation.ts';
+import { buildStatus } from '../../src/status/build-status.ts';
 import type { MirrorView } from '../../src/status/mirror-view.ts';
 import { advise } from '../../src/status/planner.ts';
 import { HOME } from '../state-dir/example-definition.ts';
+import { observe } from './problem-scenes.ts';
 
 const legs = ['/a', '/b'].map((path) => ({ path, offsetBytes: 0 }));
 const HEALTHY = {
@@ -79,3 +81,19 @@ test.each([
 test('a command with an unknown flag is no operation, so it is never spelled without that flag', () => {
   expect(operationOf(command`mirrorctl activate m --take-over`)).toBeNull();
 });
+
+test.each(['active', 'inactive'])(
+  'a damaged leg that is being replaced needs no repair: %s',
+  (state) => {
+    const seen = observe(state, 'leg-damaged');
+    expect(buildStatus(seen).attention.action).toContain('--repair');
+    const leg = seen.damage.legs.findIndex(({ damage }) => damage.wrong.length > 0);
+    const staged = seen.definition.legs.map((one, at) =>
+      at === leg ? { ...one, stage: 'leaving' } : one,
+    );
+    const syncState = seen.engine ?? seen.syncState;
+    syncState.inSync = syncState.inSync.filter((one) => one !== leg + 1);
+    const replacing = { ...seen, definition: { ...seen.definition, legs: staged } };
+    expect(buildStatus(replacing).attention.action).not.toContain('--repair');
+  },
+);

@@ -231,7 +231,7 @@ async function detach(
   let consent: Loss | null = null;
   // The daemon does not search for damage, and names only what is recorded.
   const found = isConfirmed ? await findLossOfSource(environment, flags, mirror, request) : null;
-  const named = found === null ? [] : [`${mirror.name}: ${found}`];
+  const named = found?.loss ? [`${mirror.name}: ${found.loss}`] : [];
   printNotes(environment, named);
   if (
     !isConfirmed &&

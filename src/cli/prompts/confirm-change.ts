@@ -67,6 +67,8 @@ export async function changeMirror(
   try {
     const noChange = await describeNoChange(mirror, planned);
     if (noChange !== null) {
+      // With a log in etcd, it still brings the servers of the legs up to date.
+      if (!dryRun && planned.definition.log.type === 'etcd') await planned.apply();
       const plan = { ...planned.plan, copyRegions: 0, copyBytes: 0, reason: noChange };
       const document = documentOf({ ...planned, plan, seconds: null, dryRun });
       printAnswer(environment, flags, document, [`${mirror.name}: ${printable(noChange)}`]);

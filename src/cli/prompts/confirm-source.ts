@@ -3,15 +3,20 @@
 import { expected, MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { DaemonParent } from '../../daemon/process/background-process.ts';
+import { lossIn } from '../../engine/changes/last-copy.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { findLossUnderLog } from '../../legs/identity/log-place.ts';
 import { findLostLog } from '../../legs/identity/lost-log.ts';
 import type { Mirror } from '../../mirror/mirror.ts';
+import { lossOf } from '../../schema/loss.ts';
 import { findStateFile } from '../../state-dir/state-file.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 
 type PreparedActivation = Awaited<ReturnType<Mirror['prepareActivation']>>;
+type FoundLoss = Pick<PreparedActivation, 'loss' | 'losses'>;
+
+const NO_LOSS: FoundLoss = { loss: null, losses: [] };
 
 /**
  * `parent`: the command that has started this daemon. It has locked the mirror and checked the
@@ -33,11 +38,17 @@ export async function prepareWithSource(
       const forced = await mirror.prepareActivation({ ...request, confirmed: true });
       return { ...forced, loss: joinLosses(error.message, forced.loss) };
     });
-  const loss = await findLossOfSource(environment, flags, mirror, request, parent);
+  const { loss, losses } = await findLossOfSource(environment, flags, mirror, request, parent);
   if (loss === null) return await prepare();
   const prepared = await prepare().catch((error: unknown) => {
     if (!(error instanceof MirrorError) || error.code !== 'CONFIRMATION_NEEDED') throw error;
-    throw new MirrorError(error.code, `${error.message}; ${loss}`, error.facts, error.hint, error);
+    throw new MirrorError(
+      error.code,
+      `${error.message}; ${loss}`,
+      error.facts,
+      error.advice,
+      error,
+    );
   });
   if (prepared.isSourceAmbiguous) return prepared;
   const notes = confirmed && !dryRun ? [`${mirror.name}: ${loss}`] : [];
@@ -45,32 +56,36 @@ export async function prepareWithSource(
     ...prepared,
     notes: [...prepared.notes, ...notes],
     loss: joinLosses(loss, prepared.loss),
+    losses: [...losses, ...prepared.losses],
   };
 }
 
-/** The right data that `--source` or `--init-log` would overwrite; null: none. It searches for damage first. */
+/** The right data that `--source` or `--init-log` would overwrite. It searches for damage first. */
 export async function findLossOfSource(
   environment: Environment,
   flags: Flags,
   mirror: Mirror,
   { source: leg, logIntent, readOnly }: ActivationRequest,
   parent: DaemonParent | null = null,
-): Promise<string | null> {
-  if (leg === null && logIntent !== 'init') return null;
-  if (readOnly ?? (await mirror.definition()).readOnly) return null;
-  if (parent === null && mirror.isActiveHere()) return null;
+): Promise<FoundLoss> {
+  if (leg === null && logIntent !== 'init') return NO_LOSS;
+  if (readOnly ?? (await mirror.definition()).readOnly) return NO_LOSS;
+  if (parent === null && mirror.isActiveHere()) return NO_LOSS;
   const { withCheckProgress } = await import('../commands/check.ts');
   const { findLossOfNewLog, findLossOfTrust } = await import(
     '../../mirror/changes/find-last-copies.ts'
   );
-  const lastCopies = await withCheckProgress(environment, flags, mirror.name, (progress) => {
+  const lastCopies = await withCheckProgress(environment, flags, mirror.name, async (progress) => {
     const onLook = parent === null ? progress : null;
-    return leg === null
-      ? findLossOfNewLog(mirror, onLook)
-      : findLossOfTrust(mirror, { leg, regions: null, onLook }).then((found) => found.loss);
+    if (leg === null) return { ...NO_LOSS, loss: await findLossOfNewLog(mirror, onLook) };
+    const { loss, answer } = await findLossOfTrust(mirror, { leg, regions: null, onLook });
+    return { loss, losses: lossIn(await mirror.definition(), answer) };
   });
   const underLog = logIntent === 'init' ? await findLossAtLog(mirror) : null;
-  return joinLosses(underLog, lastCopies);
+  return {
+    loss: joinLosses(underLog, lastCopies.loss),
+    losses: [...lastCopies.losses, ...(underLog === null ? [] : [lossOf('content')])],
+  };
 }
 
 /**

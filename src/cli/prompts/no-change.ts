@@ -22,7 +22,7 @@ const AFFECTED_BY_CLEAR: readonly ProblemId[] = [
 /** A sentence without full stop; null: the change has an effect. */
 export async function describeNoChange(
   mirror: Mirror,
-  { definition, change, plan }: PlannedMirrorChange,
+  { definition, change, plan, isActive }: PlannedMirrorChange,
 ): Promise<string | null> {
   const unchanged = (isSo: boolean, fact: string): string | null =>
     isSo && plan.loss === null ? `nothing to change: ${fact}` : null;
@@ -40,8 +40,8 @@ export async function describeNoChange(
       return unchanged(isGoodLeg(status, leg), fact);
     }
     case 'setPrimary': {
-      // With a log in etcd, the choice is also stored.
-      if (definition.log.type === 'etcd') return null;
+      // The status of an inactive mirror has a forecast, and a log in etcd also stores the choice.
+      if (!isActive || definition.log.type === 'etcd') return null;
       const leg = (await mirror.status()).legs[findLegIndex(definition, change.leg)];
       return unchanged(leg?.primary === true, `leg ${change.leg.path} is already the primary`);
     }
@@ -70,6 +70,6 @@ function isGoodLeg(status: MirrorStatus, leg: number): boolean {
 function formatOtherLeg({ name, legs }: MirrorStatus): string {
   const out = legs.find(({ works }) => works === false);
   if (out === undefined) return '';
-  const sentence = `the leg that is out is ${wordForLeg(legs, out.index)}; to see what it needs: `;
+  const sentence = `did you mean ${wordForLeg(legs, out.index)}, which is not working? For details: `;
   return `; ${formatAdvice([step(sentence, command`mirrorctl status ${name}`)])}`;
 }

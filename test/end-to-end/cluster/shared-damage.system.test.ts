@@ -119,7 +119,7 @@ test('a leg does not become the primary if it was outvoted while the question wa
     .poll(async () => (await second.status()).legs[1]?.damagedRanges, WAIT_LIMIT)
     .toHaveLength(1);
   await expect(promotion.apply())
-    .rejects.toThrow('the known damage is different now')
+    .rejects.toThrow('more would be lost than was confirmed')
     .finally(promotion.close);
   expect((await first.status()).legs[0]?.primary).toBe(true);
 });

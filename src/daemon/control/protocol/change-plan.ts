@@ -25,7 +25,7 @@ export interface ChangeRequest {
   readonly newFile?: string | undefined;
   /** The `losses` of the confirmed plan. The change is refused if it would now lose more. */
   readonly confirmed?: Loss | undefined;
-  /** The `loss` of that plan, which a daemon of 0.9.0 compares instead. */
+  /** The `loss` of that plan, which is compared instead if either process runs 0.9.0. */
   readonly acceptedLoss?: string | null | undefined;
 }
 

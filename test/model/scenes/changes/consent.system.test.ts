@@ -57,7 +57,7 @@ test('`leg clear` of the good leg changes nothing, and names the leg that is out
   await mirror.activate();
   await write(mirror);
   expect(await mirror.do('leg', 'clear', 'm', '0.img')).toMatch(
-    /nothing to change: .*0\.img is already online and in sync; the leg that is out is 1\.img/,
+    /nothing to change: .*0\.img is already online and in sync; did you mean 1\.img/,
   );
 });
 
