@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { plantBugs } from './bundle-program.ts';
 import { Machine } from './machine/machine.ts';
+import { tryEveryAdvice } from './strict/every-advice.ts';
 import { judge, kindOf } from './strict/kinds.ts';
 import { KNOWN_FAILURES } from './strict/known-failures.ts';
 import { ONCE_FAILED } from './strict/passing-histories.ts';
@@ -71,6 +72,17 @@ test('the first seeds pass or fail with known kinds, and exercise the mirror', a
     '  advice: ',
   ])
     expect(countOf(text), text).toBeGreaterThan(1);
+});
+
+test('each step of the advice is run, and a refusal of any of them is reported', async () => {
+  const kindsOn = async (one: Machine) =>
+    (await tryEveryAdvice(one, ['local', 'unplug b'], new Set())).map(({ kind }) => kind);
+  expect(new Set(await kindsOn(machine))).toEqual(new Set([null]));
+  // That step is not the first one, so the owner never follows it.
+  const misspelled = { text: 'verb: "leg replace"', by: 'verb: "leg remove"' };
+  expect(await kindsOn(new Machine(plantBugs(PROGRAM, [misspelled])))).toContainEqual(
+    expect.stringMatching(/^refused: leg remove/),
+  );
 });
 
 test('a history prints the same each time, whatever has run before', async () => {

@@ -1,5 +1,6 @@
 /** `npm run model -- --strict`: runs strict histories, and counts the kinds of their failures. */
 import { Machine } from '../machine/machine.ts';
+import { tryEveryAdvice, withLooks } from './every-advice.ts';
 import { judge, type Outcome, shrink } from './kinds.ts';
 import { KNOWN_FAILURES } from './known-failures.ts';
 import { bundleStrictProgram } from './program.ts';
@@ -27,14 +28,17 @@ export async function runStrictModel(options: Options, sources?: string): Promis
   if (!Number.isInteger(first) || !Number.isInteger(count) || count < 1)
     throw new Error('--seed and --histories need whole numbers, and at least one history');
   const seedsByKind = new Map<string, number[]>();
+  const tried = new Set<string>();
   for (let seed = first; seed < first + count; seed += 1) {
-    const outcome = await judge(machine, randomHistory(seed));
-    if (outcome.kind === null) continue;
+    const outcomes = await tryEveryAdvice(machine, randomHistory(seed), tried);
+    const outcome = outcomes.find(({ kind }) => kind !== null);
+    if (outcome?.kind == null) continue;
     const earlier = seedsByKind.get(outcome.kind) ?? [];
     seedsByKind.set(outcome.kind, [...earlier, seed]);
     if (!isKnown(outcome.kind) && earlier.length < Number(options.examples))
       console.log(`seed ${seed}, ${describe(await shrink(machine, outcome))}`);
   }
+  console.log(`${tried.size} steps of advice were run, each in a state of its own`);
   printCounts(seedsByKind, first, count);
   return [...seedsByKind.keys()].every(isKnown);
 }
@@ -59,7 +63,9 @@ async function show(machine: Machine, histories: readonly string[]): Promise<boo
   let hasPassed = true;
   for (const history of histories) {
     const transcript: string[] = [];
-    const lines = /^\d+$/.test(history) ? randomHistory(Number(history)) : history.split('; ');
+    const lines = /^\d+$/.test(history)
+      ? withLooks(randomHistory(Number(history)))
+      : history.split('; ');
     const outcome = await judge(machine, lines, transcript);
     console.log(transcript.join('\n'));
     if (outcome.kind === null) console.log('=> passed');

@@ -22,6 +22,12 @@ const DECIDES_NOTHING =
 /** With these words, a command only shows something. */
 const ONLY_SHOWS = ['--read-only', '--list', '--dry-run', '-n', 'status'];
 
+/** A step of advice. `key` is the same for the same commands in the same state. */
+export interface Offer {
+  readonly index: number;
+  readonly key: string;
+}
+
 export class Owner {
   readonly #stage: Stage;
   /** By host: the newest backup in its directory. */
@@ -326,6 +332,45 @@ export class Owner {
       await this.#recipe(desk, 'activate m --degraded auto --detach'.split(' '), occasion);
     else if (!legs.some(({ joining }) => joining)) await this.replace(dead);
     else await this.#stage.type(desk, ['leg', 'remove', 'm', site.placeOf(dead)]);
+  }
+
+  /** The steps of the present advice that need no work on the hardware, by their place in it. */
+  async listAdvice(): Promise<Offer[]> {
+    if (this.#stage.desk === null) return [];
+    const { advice, problems, active, legs, verdict } = await this.#stage.askStatus();
+    const state = [active, problems, legs[verdict.leg ?? -1]?.fault];
+    const verbsOf = ({ commands }: AdviceStep) =>
+      commands.map((all) => verbOf(all.slice(1).map(String)));
+    return advice.flatMap((step, index) =>
+      this.#canType(step) ? [{ index, key: JSON.stringify([state, verbsOf(step)]) }] : [],
+    );
+  }
+
+  /** Runs a step even if it loses data. So only its refusal is judged, and the history ends with it. */
+  async tryAdvice(index: number): Promise<void> {
+    const { site, oracle, atlas, client, faults, desk } = this.#stage;
+    const { advice, problems, attention } = await this.#stage.askStatus();
+    site.transcript?.push(`  advice: ${attention.status}; ${attention.action}`);
+    await client.disconnect();
+    for (const [, ...given] of advice[index]?.commands ?? []) {
+      const words = await this.#fillIn(given, atlas.legCalled(given[3])?.host ?? desk);
+      if (words[0] !== 'activate') faults.free();
+      const { exitCode, stderr } = await site.type(desk, words);
+      oracle.checkAdvised(verbOf(words), problems[0] ?? 'no problem', exitCode, stderr);
+    }
+  }
+
+  #canType({ commands }: AdviceStep): boolean {
+    const { atlas } = this.#stage;
+    const isAtHand = (word: AdviceStep['commands'][number][number], verb: unknown): boolean => {
+      if (typeof word !== 'string') return ['NEW', 'LEG'].includes(word.placeholder);
+      const disk = atlas.legCalled(word);
+      return disk === undefined || atlas.isPresent(disk) || verb === 'replace' || verb === 'remove';
+    };
+    return (
+      commands.length > 0 &&
+      commands.every((all) => all[0] === 'mirrorctl' && all.every((one) => isAtHand(one, all[2])))
+    );
   }
 
   #isPossible(step: AdviceStep): boolean {

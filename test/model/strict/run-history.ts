@@ -7,7 +7,7 @@ import { parseRange, Violation } from '../steps.ts';
 import type { Event } from './atlas.ts';
 import { checkReport } from './check-report.ts';
 import { Failure } from './oracle.ts';
-import { Owner } from './owner.ts';
+import { type Offer, Owner } from './owner.ts';
 import { StrictSite } from './site.ts';
 import { Stage } from './stage.ts';
 import { ALL, type History, type Layout } from './steps.ts';
@@ -20,10 +20,13 @@ export interface Ending {
   readonly history: History;
   readonly failure: Failure | null;
   readonly circumstance: readonly Event[];
+  /** For each step `look`, the advice at that time. */
+  readonly offers: readonly (readonly Offer[])[];
 }
 
 class Run {
   readonly stage: Stage;
+  readonly offers: Offer[][] = [];
   readonly #owner: Owner;
   #failoverMs: number | null = null;
 
@@ -45,6 +48,7 @@ class Run {
     // The letter of a leg that has left stands for the one in its place.
     const disk =
       atlas.members.find(({ name }) => name === words[0]) ?? atlas.members['abc'.indexOf(words[0])];
+    if (verb === 'try') return await this.#owner.tryAdvice(Number(words[0]));
     if (verb === 'corrupt' && words[0] === 'all')
       this.stage.faults.corruptAll(parseRange(words[1]));
     else if (verb in this.#actions) await this.#actions[verb](...words);
@@ -103,6 +107,7 @@ class Run {
     },
     report: () => checkReport(this.stage),
     advice: () => this.#owner.followAdvice(),
+    look: async () => this.offers.push(await this.#owner.listAdvice()),
     mend: () => this.#owner.mend(),
     audit: () => this.#audit(),
   };
@@ -170,9 +175,10 @@ export async function runHistory(
     await setImmediate();
     process.off('unhandledRejection', keep);
   }
-  if (errors.length === 0) return { history, failure: null, circumstance: [] };
+  const { offers } = run;
+  if (errors.length === 0) return { history, failure: null, circumstance: [], offers };
   const error = errors.at(-1);
   const failure =
     error instanceof Failure ? error : new Failure('bug', 'exception or hang', null, `${error}`);
-  return { history, failure, circumstance: run.stage.atlas.circumstanceOf(failure.block) };
+  return { history, failure, circumstance: run.stage.atlas.circumstanceOf(failure.block), offers };
 }
