@@ -133,7 +133,7 @@ export function touchedUnits(ranges: ByteRanges, unitBytes: number): ByteRanges 
   );
 }
 
-function firstEndingAfter(ranges: ByteRanges, offset: number): number {
+export function firstEndingAfter(ranges: ByteRanges, offset: number): number {
   let [low, high] = [0, ranges.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -393,7 +393,6 @@ export class ActiveMirror {
     this.#events.record(counted);
   }
 
-  /** Records an event and shows it on the terminal. */
   #reportDamage(event: Extract<FromWorker, { kind: 'event' }>['event']): void {
     const hadUntold = this.#damageEvents.hasUntold;
     const notices = this.#damageEvents.noticesOf(event, this.definition, performance.now());
@@ -406,6 +405,7 @@ export class ActiveMirror {
     for (const one of this.#damageEvents.sumUp(this.definition)) this.#report(one);
   }
 
+  /** Records an event and shows it on the terminal. */
   #report(what: Notice): void {
     if (what.event === 'check-finished') this.#sumUpDamage();
     this.#events.record(what);

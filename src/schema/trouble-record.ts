@@ -36,7 +36,7 @@ const INCIDENT = {
     'checksums-lost',
     'address',
   ),
-  /** Of the leg or spare, an address, or the name of a protection or risk; null: it concerns the mirror. */
+  /** Of the leg or spare, an address, or the name of a protection or risk; `interrupted` for the files of a crash; null: it concerns the mirror. */
   path: nullable(text),
   /** How often it has occurred; for `checksums`, the number of blocks. */
   count,

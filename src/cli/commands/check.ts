@@ -85,7 +85,7 @@ export const command: Command = {
     'With checksums, a check of an active mirror heals damaged blocks, and computes the checksums that are missing. Without them, --repair alone only rewrites bad sectors.',
     'Otherwise a check cannot know which leg is correct, even if most legs agree, so it changes nothing unless you name that leg with --repair --from. That overrules checksums, so mirrorctl checks first, also with --yes, and warns you if good data would be overwritten. The leg becomes the primary, and recovery copies the regions that differ. Until then they are read only from the primary.',
     'A repair does not reach the caches of clients, so --from is refused while the attached device is mounted or in use. Restart other NBD clients before they write.',
-    'The result names the partitions that hold mismatches, unreadable and lost bytes; for ext2, ext3 and ext4 also the files, if debugfs is installed.',
+    'The result names the partitions that hold mismatches, unreadable and lost bytes; on ext2 to ext4, XFS and btrfs also the files, if their tools are installed.',
     'Ctrl-C pauses a check, and --resume continues it. After a crash or a deactivation it continues at the next activation, and after a change of the legs or the size when the legs are in sync. With checksums, a crash makes it start again.',
     'The command itself checks and repairs an inactive mirror, which stays inactive and serves no clients.',
   ],

@@ -38,7 +38,7 @@ export const command: Command = {
   ],
   notes: [
     'Prints Markdown. It starts with the conclusion about the last incident: when it happened, which files were at risk, where the legs differ, which version was kept, and what to verify. A map of the regions and the evidence follow.',
-    'It changes neither the legs, nor the log, nor the state directory. With a copied state directory it examines only the legs that you give. It compares the legs only in the dirty regions, and at most 4 GiB of those; `log verify --legs` compares everything.',
+    'It changes neither the legs, nor the log, nor the state directory. With a copied state directory it examines only the legs that you give. It compares the legs only in the dirty regions, and at most 4 GiB of those; `log verify --legs` compares everything. As root, it lets the kernel replay the log of a crashed XFS on an overlay.',
     'The commands of hooks, mail addresses, and the users and key files in URIs are left out. Paths and host names remain, and after an incident the names of files.',
   ],
 

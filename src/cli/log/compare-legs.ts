@@ -25,6 +25,7 @@ import {
 } from '../../forensics/log/legs-against-log.ts';
 import type { ExaminedLog, MirrorFacts } from '../../forensics/log/log-excerpt.ts';
 import type { CopyLeg } from '../../io/copy/copy-access.ts';
+import { findPackedFile } from '../../io/identity/packed-file.ts';
 import { closeDevices, type OpenDevice } from '../../io/open/open-device.ts';
 import { readDocument } from '../../io/open/read-bounded.ts';
 import { codeOf, formatCause } from '../../io/syscalls/io-error.ts';
@@ -81,6 +82,10 @@ function legsToCompare(
       : words.map((word) => parseLeg(word, environment.cwd));
   if (definition !== null && words.length > 0)
     refuseLegsOfOthers(statePathsFor(environment, flags, definition.name), definition, legs);
+  for (const leg of words.length > 0 ? legs : []) {
+    const packed = findPackedFile('LOG_READ_FAILED', leg.path, 'evidence-files');
+    if (packed !== null) throw packed;
+  }
   if (legs.length >= 2) return legs;
   if (words.length === 0 && definition !== null) {
     const message = `${definition.name} has one leg, and a comparison needs at least two`;

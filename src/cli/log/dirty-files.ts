@@ -8,6 +8,8 @@ import { inferGeometry } from '../../forensics/log/legs-against-log.ts';
 import { bytesOf, type ScannedLog, scanLog } from '../../forensics/log/log-dump.ts';
 import { examine } from '../../forensics/log/log-excerpt.ts';
 import { findPackedFile } from '../../io/identity/packed-file.ts';
+import { isLockedElsewhere } from '../../io/open/file-locks.ts';
+import { peekDevice } from '../../io/open/probe-device.ts';
 import { withReadOnly } from '../../io/open/read-only-file.ts';
 import { parseLeg } from '../../legs/leg-address.ts';
 import {
@@ -32,12 +34,20 @@ export interface LegImage extends LegPlace {
   readonly label: LegLabel | null;
 }
 
+/** An active mirror has locked its legs. */
+export const isInUse = ({ path }: LegImage): boolean =>
+  peekDevice(path, 'r', ({ fd }) => isLockedElsewhere(fd, 'read')) ?? false;
+
 /** Throws USAGE, or the errors of opening it. */
 export function examineImage({ cwd }: Environment, word: string): LegImage {
   const { path, offsetBytes } = parseLeg(word, cwd);
   if (isNbdUri(path) || !existsSync(path))
     throw usageError(`no such image: ${word}`, 'give a file or a disk, as PATH or PATH@OFFSET');
-  const packed = offsetBytes === 0 ? findPackedFile('LOG_READ_FAILED', path) : null;
+  const packed = findPackedFile(
+    'LOG_READ_FAILED',
+    path,
+    offsetBytes === 0 ? 'all' : 'evidence-files',
+  );
   if (packed !== null) throw packed;
   const roomBytes = Math.max(0, withReadOnly(path, (file) => file.sizeBytes) - offsetBytes);
   return { word, path, offsetBytes, roomBytes, label: labelAt({ path, offsetBytes }) };
@@ -76,15 +86,19 @@ export function refuseShortImage({ word, roomBytes }: LegImage, dump: ScannedLog
 
 /** Throws like `refuseShortImage`. */
 export async function findOwnersInImage(
-  { env }: Environment,
+  { env, interruption }: Environment,
   image: LegImage,
   dump: ScannedLog,
   ranges: readonly ByteRange[],
+  isThorough: boolean,
 ): Promise<OwnerReport> {
   refuseShortImage(image, dump);
   const sizeBytes = dump.mirrorSizeBytes ?? image.roomBytes;
   const inside = ranges.map((one) => between(one.offset, Math.min(endOf(one), sizeBytes)));
-  return await findOwnersInFiles([image], { sizeBytes }, inside, env, { isThorough: true });
+  return await findOwnersInFiles([image], { sizeBytes, isLive: isInUse(image) }, inside, env, {
+    isThorough,
+    interruption: interruption(),
+  });
 }
 
 /** Throws USAGE, or the errors of opening the image. */
@@ -100,11 +114,20 @@ export async function findDirtyOwners(
     throw usageError(`the bits of ${dump.path} cannot be read`, 'leave out --files and --image');
   const [image] = images;
   if (image !== undefined)
-    return { dump, report: await findOwnersInImage(environment, image, dump, dirtyBytes(dump)) };
+    return {
+      dump,
+      report: await findOwnersInImage(environment, image, dump, dirtyBytes(dump), true),
+    };
   if (log.definition === null)
     throw usageError('a log does not record its legs', 'add --image with a leg, or a copy of one');
   const mirror = mirrorFor(environment, flags, log.definition.name);
-  return { dump, report: await findOwners(mirror, dirtyBytes(dump), { isThorough: true }) };
+  return {
+    dump,
+    report: await findOwners(mirror, dirtyBytes(dump), {
+      isThorough: true,
+      interruption: environment.interruption(),
+    }),
+  };
 }
 
 export function formatDirtyOwners(report: OwnerReport, isTerminal: boolean): string[] {

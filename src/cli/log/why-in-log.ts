@@ -49,7 +49,8 @@ export async function printWhyInLog(
   const { region, offset } = parseRegion(regionWord, geometry);
   const [first, end] = bytesOf(dump, { first: region, count: 1 });
   const asked = offset === null ? between(first, end) : { offset, length: 1 };
-  const report = images[0] && (await findOwnersInImage(environment, images[0], dump, [asked]));
+  const report =
+    images[0] && (await findOwnersInImage(environment, images[0], dump, [asked], false));
   const state = cleanBits.has(regionIndex(region)) ? 'clean' : 'dirty';
   const place = end === 0 ? '' : `: bytes ${first} to ${end - 1} (at ${formatBytes(first)})`;
   const files = report

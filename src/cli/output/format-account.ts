@@ -72,7 +72,7 @@ function causeRows(
   if (kind === 'crash' && at !== null) return [[kind, `last alive ${toTheSecond(at)}, ${found}`]];
   return [
     [kind === 'leg' ? 'leg lost' : kind, at === null ? found : toTheSecond(at)],
-    ['', `${kind === 'damage' && hasSeveralPlaces ? 'at first: ' : ''}${shorten(text)}`],
+    ['', `${kind === 'damage' && hasSeveralPlaces ? 'first finding: ' : ''}${shorten(text)}`],
   ];
 }
 
@@ -118,7 +118,7 @@ function comparisonRows(account: Account, name: string): Row[] {
 
 function totalRows(differences: readonly Difference[]): Row[] {
   const bytes = differences.reduce((sum, one) => sum + one.bytes, 0);
-  return differences.length > 1 ? [['in all', `${formatBytes(bytes)} differed`]] : [];
+  return differences.length > 1 ? [['total', `${formatBytes(bytes)} differed`]] : [];
 }
 
 function differenceRows(difference: Difference, shorten: Shorten): Row[] {

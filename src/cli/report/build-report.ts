@@ -20,7 +20,7 @@ import type { Owner } from '../../schema/owner.ts';
 import type { Flags } from '../args/parse-arguments.ts';
 import type { Environment } from '../environment.ts';
 import { type ComparedLegs, compareWithLog } from '../log/compare-legs.ts';
-import { dirtyBytes } from '../log/dirty-files.ts';
+import { dirtyBytes, isInUse } from '../log/dirty-files.ts';
 import type { Evidence } from './evidence.ts';
 import { describeMirror, type PublicFacts, publicEvents, withoutSecrets } from './public-facts.ts';
 
@@ -147,6 +147,11 @@ async function compare(
 ): Promise<(ComparedLegs & { readonly bytes: number }) | null> {
   const ownLegs = source === 'mirror' ? (definition?.legs.length ?? 0) : 0;
   if (log === null || !dirty?.length || (images.length || ownLegs) < 2) return null;
+  // It would differ in each file that was written while it was away.
+  if (log.facts.stateFile?.legsThatMiss.length) {
+    notes.push('the legs were not compared, because one was already stale before the crash');
+    return null;
+  }
   const only: ByteRange[] = [];
   let left = COMPARED_BYTES_MAX;
   for (const { offset, length } of dirty) {
@@ -186,15 +191,16 @@ function groupsToName(
 /** Null without a leg that may be read. */
 async function searchOwners(
   { env, interruption }: Environment,
-  { source, mirror, definition, images }: Evidence,
+  { source, mirror, definition, images, status }: Evidence,
   dump: ScannedLog | null,
   ranges: readonly ByteRange[],
 ): Promise<OwnerReport | null> {
   const options = { isThorough: true, interruption: interruption() };
   const sizeBytes = definition?.sizeBytes ?? dump?.mirrorSizeBytes ?? images[0]?.roomBytes ?? 0;
+  const isLive = Boolean(status?.active) || images.some(isInUse);
   let found: OwnerReport | null = null;
   if (images.length > 0)
-    found = await findOwnersInFiles(images, { sizeBytes }, ranges, env, options);
+    found = await findOwnersInFiles(images, { sizeBytes, isLive }, ranges, env, options);
   else if (source === 'mirror' && mirror) found = await findOwners(mirror, ranges, options);
   options.interruption.throwIfAborted();
   return found;

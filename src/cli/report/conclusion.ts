@@ -94,7 +94,7 @@ function filesAtRisk(
   }
   const { bytes, owners } = atRisk;
   if (bytes === 0) return [`${title} None: no region was dirty.`];
-  const dirty = `The log had ${formatRegions(log?.dirtyRegions ?? 0)} dirty (${formatBytes(bytes)}).`;
+  const dirty = `Dirty in the log: ${formatRegions(log?.dirtyRegions ?? 0)} (${formatBytes(bytes)}).`;
   if (owners === null) return [`${title} ${dirty} To name the files there, give a leg.`];
   const caveat = notes.length > 0 ? ' The list may be incomplete; see the notes.' : '';
   const files = describeCount(owners, isUnresolved);
@@ -104,6 +104,8 @@ function filesAtRisk(
 function describeCount(owners: readonly Owner[], isUnresolved: boolean): string {
   if (owners.every(({ kind }) => kind === 'unknown')) return 'The files there are not known.';
   const count = filesIn(owners).length;
+  if (count === 0 && owners.some(({ kind }) => kind === 'unknown'))
+    return 'The files there could not be named.';
   if (count === 0)
     return 'No file was found there. A write that the file system had not committed appears as free space.';
   const files = count === 1 ? '1 file has' : `${formatCount(count)} files have`;
@@ -136,7 +138,9 @@ function differences(report: Report, account: Account | null): string[] {
         : `In ${scope}, ${formatBytes(bytes)} differ, from byte ${ranges[0]?.offset}.`;
     sentences.push(`${result} ${code('mirrorctl log verify --legs')} also compares the rest.`);
   } else if (isUnresolved && atRisk?.bytes !== 0) {
-    sentences.push('Not compared: that needs the log and two legs that are not in use.');
+    sentences.push(
+      'Not compared: that needs the log, and two up-to-date legs that are not in use.',
+    );
   }
   if (sentences.length === 0)
     sentences.push(
@@ -156,7 +160,7 @@ function wasEqual(account: Account | null): boolean {
 function keptVersion({ isUnresolved, log, source }: Report, account: Account | null): string {
   const kept = (account?.differences ?? []).flatMap(({ kept: leg, why }) => {
     const reason = why !== null && why in REASONS ? `: ${REASONS[why]}` : '';
-    return leg === null ? [] : `That of ${code(leg)}${reason}.`;
+    return leg === null ? [] : `The version on ${code(leg)}${reason}.`;
   });
   const saved = (account?.differences ?? []).flatMap(({ saved: archive }) =>
     archive === null ? [] : `The overwritten data was saved in ${code(archive.file)}.`,
@@ -189,6 +193,11 @@ function toVerify(report: Report, account: Account | null): string[] {
   if (filesIn(owners).length > 0) first = `Check the following files ${how}.`;
   else if (all.some((one) => one?.owners?.every(({ kind }) => kind === 'unknown') ?? true))
     first = 'Check the data at the bytes that differ or are in doubt; their files are not known.';
-  const text = [title, first, fsck, afterCrash].filter((one) => one !== '').join(' ');
+  const isCut =
+    unproved.some(({ hasMore }) => hasMore) || (all.length > 0 && report.notes.length > 0);
+  const others = isCut
+    ? 'Other files may be affected, because not all places are recorded or named.'
+    : '';
+  const text = [title, first, others, fsck, afterCrash].filter((one) => one !== '').join(' ');
   return [text, ...shortList(filesIn(owners))];
 }

@@ -109,7 +109,7 @@ async function readMirror(
     notes.push(`${what} cannot be read: ${result.message}`);
     return null;
   };
-  const isHere = mirror.isActiveHere() || !isCopy(mirror.paths, definition);
+  const isHere = mirror.isActiveHere() || !isCopy(mirror.paths, definition, flags.has('state-dir'));
   const stored = readEvents(mirror.paths, name);
   if (stored.problem !== null) notes.push(stored.problem);
   const current = isHere ? await orNote('the events', () => listEvents(mirror)) : null;
@@ -133,17 +133,16 @@ async function listEvents(mirror: Mirror): Promise<EngineEvent[]> {
   return events;
 }
 
-/** True if the directory was moved away from its log, or none of the recorded legs is on this machine. */
-function isCopy(paths: StatePaths, definition: MirrorDefinition): boolean {
+/**
+ * True if the directory was moved away from its log, or none of the recorded legs is on this machine.
+ * `isNamed`: the command line names the directory, which then is a copy unless something proves otherwise.
+ */
+function isCopy(paths: StatePaths, definition: MirrorDefinition, isNamed: boolean): boolean {
   const { log, name, uuid } = definition;
   const ownLog = filePath(paths, name, 'defaultLog');
-  const hasOwnLog = log.type === 'disk' && path.basename(log.path) === path.basename(ownLog);
-  if (
-    hasOwnLog &&
-    existsSync(ownLog) &&
-    realpathSync(ownLog) !== tryOrNull(() => realpathSync(log.path))
-  )
-    return true;
+  const hasOwnLog =
+    log.type === 'disk' && path.basename(log.path) === path.basename(ownLog) && existsSync(ownLog);
+  if (hasOwnLog && realpathSync(ownLog) !== tryOrNull(() => realpathSync(log.path))) return true;
   const records = findStateFile(paths, definition)?.legs ?? [];
   const local = records.filter((leg) => !isNbdUri(leg.path) && (leg.identity ?? leg.generation));
   const isHere = (leg: (typeof local)[number]): boolean => {
@@ -153,7 +152,7 @@ function isCopy(paths: StatePaths, definition: MirrorDefinition): boolean {
       (leg.identity !== null && legIdentity(stat) === leg.identity) || labelAt(leg)?.mirror === uuid
     );
   };
-  return local.length > 0 && !local.some(isHere);
+  return local.length > 0 ? !local.some(isHere) : isNamed && !hasOwnLog;
 }
 
 /** The resync has cleaned the log since, but the history has it as the activation found it. */

@@ -85,11 +85,14 @@ export function publicEvents(
   });
 }
 
-/** Cuts the user and the query, which names key files, out of each URI. File names stay as they are. */
+/** Cuts the user and the key files out of each URI. File names stay as they are. */
 export function withoutSecrets<Value>(value: Value): Value {
   if (typeof value === 'string') {
     const uris = /\b([a-z][a-z+]*:\/\/)(?:[^\s/]*@)?([^\s?]*)(?:\?\S*?(?=[:,;)]?(?:\s|$)))?/g;
-    return value.replaceAll(uris, '$1$2') as Value;
+    return value.replaceAll(uris, (uri, scheme, place) => {
+      const socket = /[?&](socket=[^&\s]*)/.exec(uri)?.[1];
+      return `${scheme}${place}${socket === undefined ? '' : `?${socket}`}`;
+    }) as Value;
   }
   if (Array.isArray(value)) return value.map(withoutSecrets) as Value;
   if (typeof value !== 'object' || value === null) return value;

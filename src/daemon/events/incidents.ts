@@ -55,7 +55,8 @@ export class Incidents {
   #ioErrors = new Map<string, number>();
   readonly #onErrors: (path: string, count: number) => void;
 
-  /** `onErrors` learns of each error of a leg once. */
+  /** `onErrors` learns of each error of a leg once. */ #hasInterrupted = false;
+
   constructor(file: TroubleFile, onErrors: (path: string, count: number) => void = () => {}) {
     this.#file = file;
     this.#onErrors = onErrors;
@@ -72,8 +73,7 @@ export class Incidents {
     if (event === 'check-finished' && misread) this.#addMisread(Number(misread), at);
     if (event === 'version-saved') this.#addSaved(fields, at, text);
     // The alert of the crash itself was sent before the resync found these files.
-    if (event === 'blocks-interrupted' && 'files' in fields)
-      this.#add({ kind: 'crash', path: 'interrupted', count: 1, at, text });
+    if (event === 'blocks-interrupted' && 'files' in fields) this.#addInterrupted(at, text);
     const place = risk === undefined ? spare : `${risk} ${subject}`.trim();
     const kind = kindOf(event, fields);
     // A read-only activation cannot record that it has reported a crash. The next other one does.
@@ -193,6 +193,16 @@ export class Incidents {
     const count = Number(!isKnown || !this.#savedLegs.has(path));
     this.#savedLegs.add(path);
     this.#add({ kind: 'saved', path, count, at, text });
+  }
+
+  /** The latest event of an activation names the files of the earlier ones, too. */
+  #addInterrupted(at: string, text: string): void {
+    const isKnown = this.#file
+      .read()
+      .incidents.some((one) => one.kind === 'crash' && one.path !== null);
+    const count = Number(!isKnown || !this.#hasInterrupted);
+    this.#hasInterrupted = true;
+    this.#add({ kind: 'crash', path: 'interrupted', count, at, text });
   }
 
   /** It is not known which leg has returned the wrong data. */

@@ -55,11 +55,16 @@ export function findPackedError(
 }
 
 /** The same for a file that is not open. A pipe cannot be read again, so it counts as not packed. */
-export function findPackedFile(code: MirrorErrorCode, file: string): MirrorError | null {
+export function findPackedFile(
+  code: MirrorErrorCode,
+  file: string,
+  which: 'all' | 'evidence-files' = 'all',
+): MirrorError | null {
   if (identityAt(file) === null) return null;
   const head = Buffer.alloc(PACKED_HEAD_BYTES);
   tryOrNull(() => withOpenFile(file, 'r', (fd) => readSync(fd, head)));
-  return findPackedError(code, file, head);
+  const isEvidence = EVIDENCE_FILES.some((one) => head.toString('latin1').startsWith(one));
+  return which === 'all' || isEvidence ? findPackedError(code, file, head) : null;
 }
 
 function stepToUnpack(program: string, file: string | null): Step {

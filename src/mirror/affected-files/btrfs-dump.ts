@@ -15,13 +15,13 @@ export interface TreeItem {
 
 const HEAD = /^\titem \d+ key \((\S+) (\S+) (\S+)\) itemoff (\d+) itemsize (\d+)$/;
 
-/** `tree`: the flags that select it. Throws `LookupFailure`. */
+/** `tree`: the flags that select it. False if btrfs met a corrupt block, which it skips. Throws `LookupFailure`. */
 export async function readTree(
   programs: Programs,
   fd: number,
   tree: readonly string[],
   onItem: (item: TreeItem) => void,
-): Promise<void> {
+): Promise<boolean> {
   const parser = new DumpParser(onItem);
   // Without --noscan, btrfs looks for other members among the disks of this machine.
   const words = ['inspect-internal', 'dump-tree', '--noscan', ...tree, '/dev/fd/3'];
@@ -29,6 +29,7 @@ export async function readTree(
   const run = await runLookup(programs, 'btrfs', words, { fd, onOutput });
   parser.end();
   if (!run.hasSucceeded) throw new LookupFailure(`btrfs failed: ${run.complaint}`);
+  return !/verify failed|failed to read|corrupt|bad tree block/.test(run.messages);
 }
 
 class DumpParser {

@@ -11,6 +11,7 @@ import {
   type ByteRange,
   type ByteRanges,
   commonBytes,
+  firstEndingAfter,
   joinRanges,
 } from '../../core/byte-ranges.ts';
 import { readTree, type TreeItem } from './btrfs-dump.ts';
@@ -58,7 +59,10 @@ export async function findBtrfsUses(
   found: FoundUses,
 ): Promise<void> {
   await withData(await openVolume(programs, volume), async (fd) => {
-    const read: ReadTree = (tree, onItem) => readTree(programs, fd, tree, onItem);
+    let isWhole = true;
+    const read: ReadTree = async (tree, onItem) => {
+      if (!(await readTree(programs, fd, tree, onItem))) isWhole = false;
+    };
     const words = ['inspect-internal', 'dump-super', '/dev/fd/3'];
     const { text } = await runLookup(programs, 'btrfs', words, { fd });
     // The label comes earlier, and may contain any text.
@@ -69,6 +73,7 @@ export async function findBtrfsUses(
     found.add([{ use: usedAs('metadata', 'trees, and the data of small files'), ranges: trees }]);
     const subvolumes = await readSubvolumes(read, numberAfter('\nlog_root', superblock));
     await findFiles(read, subvolumes, stripes, found);
+    if (!isWhole && found.left.length > 0) throw new LookupFailure('a tree of btrfs is corrupt');
     if (![...subvolumes.values()].some((one) => one.isReadOnlySnapshot))
       found.add([{ use: usedAs('free'), ranges: found.left }]);
     else if (found.left.length > 0)
@@ -128,10 +133,17 @@ async function findFiles(
     touched.flatMap((one) => moved(commonBytes(found.left, [one]), one.logical - one.offset)),
   );
   if (wanted.length === 0) return;
+  // Chunks do not overlap in their logical addresses, but two can adjoin. So they are kept unjoined.
+  const copiesOf = Map.groupBy(touched, ({ logical }) => logical);
+  const chunks = [...copiesOf]
+    .map(([offset, [first]]) => ({ offset, length: first?.length ?? 0 }))
+    .sort((one, other) => one.offset - other.offset);
   const onDevice = (ranges: ByteRanges): ByteRanges =>
     joinRanges(
-      touched.flatMap(({ logical, offset, length }) =>
-        moved(commonBytes(ranges, [{ offset: logical, length }]), offset - logical),
+      commonBytes(chunks, ranges).flatMap((piece) =>
+        (copiesOf.get(startOfChunk(chunks, piece.offset)) ?? []).flatMap(({ logical, offset }) =>
+          moved([piece], offset - logical),
+        ),
       ),
     );
   try {
@@ -155,6 +167,9 @@ async function findFiles(
     );
   }
 }
+
+const startOfChunk = (chunks: ByteRanges, logical: number): number =>
+  chunks[firstEndingAfter(chunks, logical)]?.offset ?? 0;
 
 function noteItem({ links, extents }: Subvolume, item: TreeItem, wanted: ByteRanges): void {
   const { type, text, names } = item;

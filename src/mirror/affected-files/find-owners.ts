@@ -15,9 +15,8 @@ import { isNbdUri } from '../../schema/nbd-uri.ts';
 import type { Owner } from '../../schema/owner.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
 import type { Mirror } from '../mirror.ts';
-import { isExt } from './ext-files.ts';
 import { type OpenedData, openExportAsFile, withData } from './fuse-file.ts';
-import { findImageOwners, type Image, type ImageReport } from './image-owners.ts';
+import { findImageOwners, type Image, type ImageReport, isSearchable } from './image-owners.ts';
 import type { OwnerReport } from './owner-report.ts';
 import { LookupFailure, type Programs } from './run-program.ts';
 
@@ -141,7 +140,7 @@ function gapOf({ kind, content, partition, paths }: Owner): number {
   if (kind === 'file' || kind === 'directory') return paths.length === 0 ? 1 : 0;
   if (kind === 'unclaimed') return 2;
   if (kind !== 'unknown') return 0;
-  if (content !== null) return isExt(content) ? 2 : 0;
+  if (content !== null) return isSearchable(content) ? 2 : 0;
   return partition === null ? 4 : 3;
 }
 

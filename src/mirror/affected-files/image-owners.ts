@@ -75,6 +75,10 @@ export async function findImageOwners(
   };
 }
 
+/** `content`: as blkid names it. */
+export const isSearchable = (content: string): boolean =>
+  content === 'LVM2_member' || finderFor(content) !== null;
+
 function finderFor(content: string | null): typeof findExtUses | null {
   if (isExt(content)) return findExtUses;
   if (content === 'xfs') return findXfsUses;
@@ -135,6 +139,10 @@ class ImageSearch {
     const find = finderFor(type);
     if (usage === 'crypto')
       throw new LookupFailure(`${type} is encrypted, and the legs hold only its ciphertext`);
+    if (usage === 'partitions' && (place.volume ?? place.partition) !== null)
+      throw new LookupFailure(
+        'a volume has a partition table of its own, as the disk of a guest does',
+      );
     if (find === null && (usage === 'filesystem' || usage === 'raid'))
       throw new LookupFailure(`mirrorctl reads ext2 to ext4, XFS, btrfs and LVM, but not ${type}`);
     if (find === null) return;

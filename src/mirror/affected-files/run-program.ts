@@ -23,6 +23,7 @@ export interface ProgramOutput {
   readonly exitCode: number | null;
   /** Its last message. */
   readonly complaint: string;
+  readonly messages: string;
 }
 
 /** Says in a sentence for the user why owners are not known. */
@@ -85,7 +86,7 @@ export async function runLookup(
   const last = run.messages.trim().split('\n').at(-1) || `exit code ${run.exitCode}`;
   const complaint = last.replace(`${program}: `, '').replace(/ while .*\/dev\/fd\/3.*/, '');
   const hasSucceeded = onOutput ? run.exitCode === 0 : run.failure === null;
-  return { text, hasSucceeded, exitCode: run.exitCode, complaint };
+  return { text, hasSucceeded, exitCode: run.exitCode, complaint, messages: run.messages };
 }
 
 /** Null if the directory for temporary files cannot be written. */

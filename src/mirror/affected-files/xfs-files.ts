@@ -45,12 +45,13 @@ async function hasDirtyLog(programs: Programs, fd: number): Promise<boolean> {
   return !head.includes('state: <CLEAN>');
 }
 
-const MOUNT_AND_UNMOUNT = 'mount -t xfs -o loop,nouuid,noexec /dev/fd/3 "$0" && umount "$0"';
+const MOUNT_AND_UNMOUNT =
+  'mount -t xfs -o loop,nouuid,nosuid,nodev,noexec /dev/fd/3 "$0" && umount "$0"';
 
 function obstacleToMount({ mayMount }: Programs, { isLive }: VolumeData): string | null {
   // The kernel would take a file system that changes beneath it for a corrupt one.
   if (isLive) return 'the mirror is active';
-  if (!mayMount) return 'on XFS only report and log dump --files do that';
+  if (!mayMount) return 'only mirrorctl report and log dump --files replay the XFS log';
   return process.geteuid?.() === 0 ? null : 'on XFS that needs root';
 }
 
@@ -82,9 +83,18 @@ async function search(programs: Programs, fd: number, found: FoundUses): Promise
   const log =
     start === 0 ? [] : [place(Math.floor(start / span), start % span, field('logblocks'))];
   found.add([{ use: usedAs('journal'), ranges: log }]);
+  let isWhole = true;
+  const entriesIn = (text: string): DirectoryEntry[] => {
+    const entries = parseEntries(text);
+    // A directory that cannot be read lists nothing, and an old XFS stores no types.
+    isWhole &&=
+      entries.some(({ name, isDirectory }) => name === '.' && isDirectory) &&
+      !/ unknown +0x/.test(text);
+    return entries;
+  };
   const tree: FileTree = {
     root: field('rootino'),
-    list: async (inodes) => (await ask(inodes.map((one) => `inode ${one}\nls`))).map(parseEntries),
+    list: async (inodes) => (await ask(inodes.map((one) => `inode ${one}\nls`))).map(entriesIn),
     locate: async (inodes) =>
       (await ask(inodes.map((one) => `inode ${one}\nbmap`))).map((text) =>
         placesIn(text, /\((\d+)\/(\d+)\) count (\d+)/g),
@@ -94,7 +104,8 @@ async function search(programs: Programs, fd: number, found: FoundUses): Promise
   const beyond = between(field('dblocks') * blockBytes, Number.MAX_SAFE_INTEGER);
   const unused = [...placesIn(free, /^ *(\d+) +(\d+) +(\d+)$/gm), beyond];
   found.add([{ use: usedAs('free'), ranges: unused }]);
-  found.add([{ use: usedAs('metadata', 'inodes and B-trees'), ranges: found.left }]);
+  if (!isWhole) throw new LookupFailure('xfs_db cannot list all directories');
+  found.add([{ use: usedAs('metadata', 'inodes, B-trees or deleted files'), ranges: found.left }]);
 }
 
 const FIELDS = [

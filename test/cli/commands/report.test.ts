@@ -78,6 +78,15 @@ test('a copied state directory is read without the legs and the log that it name
   expect(listing()).toEqual(before);
 });
 
+test('a named state directory whose log is elsewhere counts as a copy', async () => {
+  const bench = new Bench();
+  bench.legs(8 * REGION);
+  await bench.run('create', 'm0', 'a.img', 'b.img', '--log', 'elsewhere.log');
+  fs.cpSync(bench.at('state'), bench.at('copy'), { recursive: true });
+  const report = await reportOf(bench, 'm0', '--state-dir', 'copy');
+  expect(report).toMatchObject({ source: 'copied-state', log: null });
+});
+
 test.each([[[]], [['--json']]])('a report %j leaves out secrets', async (flags) => {
   const bench = await crashedBench();
   const set = await bench.run('set', 'm0', 'on.any=CANARY', 'on.crashed=curl -u CANARY x');

@@ -77,7 +77,7 @@ export const KEY_TABLES: readonly KeyTable[] = [
       ],
       [
         '`regions`, `why`',
-        '[`state`](#region-states); `from` is `engine` or `log`; `holders` and `missing` are legs',
+        '[`state`](#region-states); `from` is `engine` or `log`; `holders` and `missing` are legs; for a log file, `why` has only `region`, `bytes`, `log` and `owners`',
       ],
       [
         '`check`',
