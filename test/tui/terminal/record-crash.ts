@@ -76,7 +76,7 @@ export async function recordCrash(program: string): Promise<string> {
     await recorder.take(
       'The key ! opens the advised step, with its plan.',
       4000,
-      /will be copied/,
+      /will be compared/,
       /y: run/,
     );
     screen.send('y');
@@ -84,7 +84,7 @@ export async function recordCrash(program: string): Promise<string> {
     screen.send('\r');
     await screen.until(/DEGRADED, recovering/, (text) => !text.includes('enter: close'));
     while (
-      /DEGRADED, recovering/.test(await recorder.take('Only those regions are copied.', FRAME_MS))
+      /DEGRADED, recovering/.test(await recorder.take('Only those regions are resynced.', FRAME_MS))
     ) {
       await setTimeout(FRAME_MS);
     }
