@@ -221,7 +221,8 @@ export class RequestHandler {
     const apply = (): Promise<ChangePlan> =>
       this.#activeStore.change({ change, growLegs, newFile, confirmed, acceptedLoss }, dryRun);
     const endsHold = change.change === 'setPolicies' && change.policies.holdOnFailure === false;
-    return { plan: await (endsHold && !dryRun ? this.#withoutHold(apply) : apply()) };
+    const plan = await (endsHold && !dryRun ? this.#withoutHold(apply) : apply());
+    return { plan: { ...plan, losses: plan.losses } };
   }
 
   /**

@@ -327,7 +327,7 @@ async function prepareInStore(
     return {
       definition,
       change,
-      plan: { ...plan, reason, loss, losses: undefined },
+      plan: { ...publicPartOf(plan), reason, loss },
       losses: [...(plan.losses ?? []), ...lossOfContents(losses)],
       missingProtection: await findUnprotected(definition, change),
       ways: [],
@@ -341,7 +341,7 @@ async function prepareInStore(
         const now = isActive || store.shared !== null ? await findContents() : losses;
         refuseFurtherLoss(lossOfContents(now), lossOfContents(losses), formatLosses(now));
         await upgradeFiles(mirror.paths, mirror.name, () => mirror.definition());
-        const done = { ...(await apply(losses)), losses: undefined };
+        const done = publicPartOf(await apply(losses));
         if (change.change === 'moveLeg') noteMovedLeg(mirror, change.leg.path, change.to.path);
         if (!isActive) await recordChange(mirror, change, definition);
         return done.reason === plan.reason ? { ...done, reason } : done;
@@ -353,6 +353,9 @@ async function prepareInStore(
     throw error;
   }
 }
+
+/** Scripts and programs get the loss only as a sentence. */
+const publicPartOf = ({ losses: _, ...plan }: ChangePlan): ChangePlan => plan;
 
 async function formatLoss(
   change: MirrorChange,

@@ -67,4 +67,6 @@ export const changePlan = object({
    */
   isCompleteCopy: nullable(flag),
 });
-export type ChangePlan = ValueOf<typeof changePlan>;
+export type ChangePlan = Omit<ValueOf<typeof changePlan>, 'losses'> & {
+  readonly losses?: Loss | undefined;
+};
