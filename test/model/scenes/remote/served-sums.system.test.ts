@@ -203,6 +203,8 @@ describe('with a log in etcd', () => {
 
   test('the advised repair heals blocks that were recorded while the other leg was away', async () => {
     const { legs, first, client } = await createCluster();
+    // Otherwise the check that follows corruption heals them first.
+    await first.do('set', 'm', 'check-every=off');
     await pass(20_000);
     rot(legs[0].file, AT);
     rot(legs[1].file, OTHER);
