@@ -93,7 +93,8 @@ export function restoreLostSums(
     ? describeRestoredSums(chosen)
     : `the copy on ${chosen.copy.leg.path} cannot be restored: ${restored.error.message}`;
   const note = `${definition.name}: ${loss.reason}; ${outcome}`;
-  const error = restored.ok || !loss.isTotal ? null : restored.error;
+  const isGone = loss.isTotal && !isDiskMissing(paths, definition.name);
+  const error = !restored.ok && isGone ? restored.error : null;
   return { stateFile: findStateFile(paths, definition) ?? stateFile, note, error };
 }
 

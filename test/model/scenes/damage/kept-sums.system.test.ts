@@ -123,12 +123,24 @@ describe('checksums that may be older than the data', () => {
     await expectHealed(summed);
   });
 
-  test('name the changes of a source as unverified if a crash interrupts its resync', async () => {
+  test('yield to a source that was changed, also if a crash interrupts its resync', async () => {
     const { mirror, legs, data } = await stopped();
     for (const leg of legs) damage(leg, WRITTEN, changeBlock(data));
     await mirror.activate('--source', '0', '--yes', '--throttle', '16k/s');
     await mirror.kill();
     expect(data.equals(await (await mirror.serve()).read(0, SIZE))).toBe(true);
+    expect((await mirror.status()).unverifiedRanges ?? []).toEqual([]);
+  });
+
+  test('name a corrupt block that a client wrote before a crash interrupted that resync', async () => {
+    const { mirror, legs, data } = await stopped();
+    for (const leg of legs) damage(leg, 0, Buffer.alloc(BLOCK, 3));
+    const client = await mirror.serve([], '--source', '0', '--yes', '--throttle', '16k/s');
+    await client.write(WRITTEN, changeBlock(data));
+    await client.flush();
+    await mirror.kill();
+    for (const leg of legs) fileAt(leg).bytes.fill(0xbd, WRITTEN, WRITTEN + BLOCK);
+    await (await mirror.serve()).read(WRITTEN, BLOCK);
     expect((await mirror.status()).unverifiedRanges).toEqual([{ offset: WRITTEN, length: BLOCK }]);
   });
 });
