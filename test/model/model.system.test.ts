@@ -109,7 +109,7 @@ test('an unplugged disk with the only right block is awaited, and is good again 
   const transcript: string[] = [];
   expect((await replay(machine, history.split('; '), transcript)).violation).toBeNull();
   const [, gone, back] = transcript.join('\n').split('status m\n');
-  expect(gone).toMatch(/at risk.*works again: mirrorctl leg clear m b; otherwise write/s);
+  expect(gone).toMatch(/at risk.*works again: mirrorctl leg clear m b\n.*otherwise write/s);
   expect(gone).toContain('/mnt/b has failed and may have them; these bytes will be lost');
   expect(back).toMatch(/ne copy( is left)?, on b\./);
 });

@@ -28,6 +28,7 @@ test('NAME.health names the disks', async () => {
 
   const { disks } = JSON.parse(health);
   expect((await mirror.status()).legs.map(({ disk }) => disk)).toEqual(Object.values(disks));
+  expect((await mirror.status()).legs[0].lifetimeErrors).toBe(7);
 });
 
 /** The legs a and b have a mismatch, and c was never filled. */
