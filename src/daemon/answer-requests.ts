@@ -11,12 +11,14 @@ import { lineAfterRollback } from '../engine/changes/last-backup.ts';
 import { type StateRun, stateRuns } from '../engine/region/region-transitions.ts';
 import { pollUntil } from '../io/timers.ts';
 import type { Grade } from '../schema/damage-record.ts';
+import { type Loss, lossOf, refuseFurtherLoss } from '../schema/loss.ts';
 import { speedLimit } from '../schema/settings/setting-kinds.ts';
 import type { ConnectedClient, MirrorStatus } from '../schema/status/mirror-status.ts';
 import type { Throttle } from '../schema/throttle.ts';
 import { readAttachment } from '../state-dir/attachment-file.ts';
 import { knowingOnly } from '../status/admit.ts';
 import { refuseAcceptance } from '../status/bytes-problem.ts';
+import { lossOfClients } from '../status/format-peers.ts';
 import { areAllDeleted } from '../status/leg-problem.ts';
 import { staleBytesOn, unlikelyBytesOn } from '../status/stale-bytes.ts';
 import type { ActiveStore } from './active-store.ts';
@@ -130,9 +132,15 @@ export class RequestHandler {
   }
 
   async #deactivate(request: ControlRequest): Promise<ControlAnswer> {
-    if (request.ask !== 'deactivate') return { loss: (await this.#findLoss())?.message ?? null };
-    const refusal = request.confirmed ? null : await this.#findLoss();
-    if (refusal !== null) throw refusal;
+    if (request.ask !== 'deactivate') {
+      const { refusal, losses } = await this.#findLoss();
+      return { loss: refusal?.message ?? null, losses };
+    }
+    if (!request.confirmed || request.losses !== undefined) {
+      const { refusal, losses } = await this.#findLoss();
+      if (refusal !== null && !request.confirmed) throw refusal;
+      refuseFurtherLoss(losses, request.losses ?? [], refusal?.message ?? null);
+    }
     const report = await this.#mirror.stop();
     const {
       outOfSync: outOfSyncRegions,
@@ -318,7 +326,7 @@ export class RequestHandler {
   }
 
   /** CONFIRMATION_NEEDED if the deactivation would disconnect clients or lose data. */
-  async #findLoss(): Promise<MirrorError | null> {
+  async #findLoss(): Promise<{ refusal: MirrorError | null; losses: Loss }> {
     const { name } = this.#activeStore.table.definition;
     const { paths } = this.#activeStore.request;
     const clients = await this.#findClients();
@@ -327,7 +335,7 @@ export class RequestHandler {
     const areDeleted = areAllDeleted(inSync, targets);
     const known = knowingOnly('legs-deleted', areDeleted);
     const message = describeDeactivationLoss(paths, name, clients, known);
-    if (message === null) return null;
+    if (message === null) return { refusal: null, losses: [] };
     const attachment = attempt(() => readAttachment(paths, name));
     const detach = step('for the attached device: ', command`mirrorctl detach ${name}`);
     const copy = command`nbdcopy ${this.#mirror.exports[0] ?? ''} FILE`;
@@ -338,7 +346,11 @@ export class RequestHandler {
           ...(attachment.ok && attachment.value ? [detach] : []),
           confirm('to disconnect them'),
         ];
-    return new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
+    const refusal = new MirrorError('CONFIRMATION_NEEDED', message, { mirror: name }, hint);
+    return {
+      refusal,
+      losses: [...lossOfClients(clients), ...(areDeleted ? [lossOf('last-copy')] : [])],
+    };
   }
 
   /** Waits a moment for clients that are just disconnecting. */

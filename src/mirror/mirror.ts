@@ -196,8 +196,12 @@ export class Mirror implements MirrorAccess {
    * Null: it has ended an activation that still waited. Throws CONFIRMATION_NEEDED if clients would be
    * disconnected or data lost, unless `confirmed`.
    */
-  async deactivate(confirmed: boolean): Promise<DeactivationReport | null> {
-    return await (await import('./activation/deactivate-mirror.ts')).deactivate(this, confirmed);
+  async deactivate(confirmed: boolean, losses?: Loss): Promise<DeactivationReport | null> {
+    return await (await import('./activation/deactivate-mirror.ts')).deactivate(
+      this,
+      confirmed,
+      losses,
+    );
   }
 
   /** Asks `watcher` before it writes. */

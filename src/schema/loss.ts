@@ -19,7 +19,7 @@ const KINDS = [
   'newer-writes',
   /** The leg is the only complete one that remains. */
   'redundancy',
-  /** Waiting clients lose their unflushed writes. */
+  /** Clients are disconnected, or lose their unflushed writes. */
   'clients',
 ] as const;
 
@@ -29,7 +29,7 @@ export interface LossItem {
   readonly leg: string;
   /** Empty if the kind says it all. */
   readonly ranges: ByteRanges;
-  /** Tells the file or disk from another one that appears under its name. */
+  /** Tells the file, disk or client from another one that appears under its name. */
   readonly identity: string;
 }
 

@@ -1,5 +1,6 @@
 /** Describes whom a mirror talks to: its clients, the servers of its legs, and other machines. */
 import { formatCount, formatRegions } from '../core/sizes.ts';
+import { type Loss, lossOf } from '../schema/loss.ts';
 import {
   type AttachedDevice,
   type ConnectedClient,
@@ -13,11 +14,18 @@ import {
 
 /** `qemu-nbd (process 4711), 127.0.0.1:40312`. A client with several connections is named once. */
 export function formatClients(clients: readonly ConnectedClient[]): string {
+  return namesOf(clients).join(', ');
+}
+
+export const lossOfClients = (clients: readonly ConnectedClient[]): Loss =>
+  namesOf(clients).map((name) => lossOf('clients', '', [], name));
+
+function namesOf(clients: readonly ConnectedClient[]): string[] {
   const names = clients.map(({ address, pid, command }) => {
     if (address !== null) return address;
     return pid === null ? 'an unknown process' : `${command ?? 'a client'} (process ${pid})`;
   });
-  return [...new Set(names)].join(', ');
+  return [...new Set(names)];
 }
 
 /** Empty if there are none. Not each client reconnects. */

@@ -4,6 +4,7 @@ import { EXIT, type ExitCode, MirrorError } from '../../core/errors.ts';
 import { printable } from '../../core/printable.ts';
 import { OLDEST_PEER_RELEASE } from '../../core/release.ts';
 import { formatRegions } from '../../core/sizes.ts';
+import type { AnswerWith } from '../../daemon/control/client.ts';
 import type { DeactivationReport } from '../../daemon/worker/worker-messages.ts';
 import { formatHold } from '../../engine/activation/activation-plan.ts';
 import { ANSWER_MS_MAX, askWaiting, isTooOld } from '../../mirror/daemon-connection.ts';
@@ -94,10 +95,17 @@ export async function deactivate(environment: Environment, mirror: Mirror, flags
   } catch (error) {
     const needsAnswer = error instanceof MirrorError && error.code === 'CONFIRMATION_NEEDED';
     if (!needsAnswer || !environment.canAsk) throw error;
-    await confirmLoss(environment, flags, error.message);
-    return await mirror.deactivate(true);
+    const now = await foresee(mirror).catch((failure: unknown) => {
+      if (!isTooOld(failure)) throw failure;
+      return null;
+    });
+    await confirmLoss(environment, flags, now?.loss ?? error.message);
+    return await mirror.deactivate(true, now?.losses);
   }
 }
+
+const foresee = (mirror: Mirror): Promise<AnswerWith<'loss'>> =>
+  mirror.ask({ ask: 'foreseeDeactivation' }, 'loss', ANSWER_MS_MAX, 'here');
 
 async function printPlan(
   environment: Environment,
@@ -116,7 +124,7 @@ async function printPlan(
   }
   const { status } = await mirror.ask({ ask: 'status' }, 'status', ANSWER_MS_MAX, 'here');
   const { pid, clients } = status;
-  const { loss } = await mirror.ask({ ask: 'foreseeDeactivation' }, 'loss', ANSWER_MS_MAX, 'here');
+  const { loss } = await foresee(mirror);
   foreseeLoss(environment, loss && printable(loss));
   const outOfSyncRegions = countOutOfSync(status);
   const document = { mirror: name, pid, outOfSyncRegions, clients, dryRun: true };

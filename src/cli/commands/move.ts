@@ -43,7 +43,12 @@ export const command: Command = {
     const mirror = mirrorFor(environment, flags, input.one('NAME'));
     const [host = null] = input.all('HOST');
     const dryRun = flags.has('dry-run');
-    const plan = await askToMove(mirror, { host, confirmed: false, dryRun: true });
+    const plan = await askToMove(mirror, {
+      host,
+      confirmed: false,
+      losses: undefined,
+      dryRun: true,
+    });
     const { from, to, units, loss, isThere } = plan;
     if (dryRun) {
       foreseeLoss(environment, loss);
@@ -51,7 +56,9 @@ export const command: Command = {
     } else if (!isThere) {
       await confirmLoss(environment, flags, loss);
       const confirmed = loss !== null || flags.has('yes');
-      await awaitArrival(mirror, await askToMove(mirror, { host: plan.node, confirmed, dryRun }));
+      const losses = flags.has('yes') ? undefined : plan.losses;
+      const request = { host: plan.node, confirmed, losses, dryRun };
+      await awaitArrival(mirror, await askToMove(mirror, request));
     }
     const document = { mirror: mirror.name, from, to, units, moves: !isThere, dryRun };
     printAnswer(environment, flags, document, [printable(formatMove(mirror.name, plan, dryRun))]);

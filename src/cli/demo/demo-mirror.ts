@@ -86,7 +86,7 @@ export class DemoMirror {
     if (this.#mayBeActive) {
       await askDaemon(
         filePath(this.paths, NAME, 'controlSocket'),
-        { ask: 'deactivate', confirmed: true },
+        { ask: 'deactivate', confirmed: true, losses: undefined },
         STOP_MS,
       ).catch(() => {
         // The mirror was not activated, or is already inactive.

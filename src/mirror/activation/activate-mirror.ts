@@ -16,6 +16,7 @@ export interface PlannedActivation {
   /** How much will be copied, from which leg and why; missing legs. */
   readonly notes: readonly string[];
   readonly loss: string | null;
+  readonly losses: Loss;
   /** The caller has accepted `loss`. */
   apply(): Promise<Serving>;
 }
@@ -39,7 +40,8 @@ export async function planActivation(
   const flags = ['--progress', 'none', ...(confirmed ? ['--yes'] : [])];
   if (isWriteBack) flags.push('--write-back');
   const consent = confirmed || loss === null ? null : losses;
-  return { notes, loss, apply: () => startCommand(mirror, 'activate', flags, undefined, consent) };
+  const apply = (): Promise<Serving> => startCommand(mirror, 'activate', flags, undefined, consent);
+  return { notes, loss, losses, apply };
 }
 
 /** For the daemon: what the user of the command that started it has confirmed. Null: nothing was asked. */

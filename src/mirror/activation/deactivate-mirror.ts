@@ -8,8 +8,10 @@
 
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { type AnswerWith, requireAnswer } from '../../daemon/control/client.ts';
+import type { ControlRequest } from '../../daemon/control/protocol/messages.ts';
 import type { DeactivationReport } from '../../daemon/worker/worker-messages.ts';
 import { pollUntil } from '../../io/timers.ts';
+import type { Loss } from '../../schema/loss.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
 import { HealthFile } from '../../state-dir/health-file.ts';
 import { examineDaemon, findDaemon } from '../../state-dir/mirror-lock.ts';
@@ -29,21 +31,24 @@ const SILENCE_MS_MAX = 30_000;
 const RELEASE_MS_MAX = 10_000;
 const CHECK_EVERY_MS = 20;
 
+/** `losses`: what the question named, and so the most that `confirmed` accepts. */
 export async function deactivate(
   mirror: MirrorAccess,
   confirmed: boolean,
+  losses?: Loss,
 ): Promise<DeactivationReport | null> {
   const { paths, name } = mirror;
   const daemon = findDaemon(paths, name);
   if (daemon !== null && examineDaemon(name, daemon.pid).isStopped) refuseSilent(paths, name);
-  if (await endWait(mirror, confirmed)) {
+  const request = { ask: 'deactivate', confirmed, losses } as const;
+  if (await endWait(mirror, request)) {
     await waitForRelease(mirror);
     endAlerts(paths, name);
     return null;
   }
   const { outOfSyncRegions, logClean, badLegs, showedOneLeg, legsDiffer } = await askToEnd(
     mirror,
-    confirmed,
+    request,
   ).catch(async (error: unknown) => {
     if (isEngineMissing(error)) refuseSilent(paths, name);
     // The daemon ends also if it cannot record that.
@@ -57,9 +62,9 @@ export async function deactivate(
 }
 
 /** True if an activation has waited. One of any release ends, although its answer may be refused. */
-async function endWait(mirror: MirrorAccess, confirmed: boolean): Promise<boolean> {
+async function endWait(mirror: MirrorAccess, request: ControlRequest): Promise<boolean> {
   try {
-    return (await askWaiting(mirror, { ask: 'deactivate', confirmed })) !== null;
+    return (await askWaiting(mirror, request)) !== null;
   } catch (error) {
     if (isTooOld(error)) return true;
     throw error;
@@ -69,7 +74,7 @@ async function endWait(mirror: MirrorAccess, confirmed: boolean): Promise<boolea
 /** Waits as long as the daemon answers other requests. */
 async function askToEnd(
   mirror: MirrorAccess,
-  confirmed: boolean,
+  request: ControlRequest,
 ): Promise<AnswerWith<'deactivated'>> {
   const connection = mirror.connect(DEACTIVATE_MS_MAX, 'here');
   const probe = async (): Promise<void> => {
@@ -81,7 +86,7 @@ async function askToEnd(
   };
   const timer = setInterval(() => void probe(), PROBE_EVERY_MS);
   try {
-    const answer = await connection.ask({ ask: 'deactivate', confirmed });
+    const answer = await connection.ask(request);
     return requireAnswer(mirror.name, answer, 'deactivated');
   } finally {
     clearInterval(timer);

@@ -47,6 +47,7 @@ import { rollbackExportOf } from '../../nbd/server/client-gate.ts';
 import type { RollbackReport } from '../../schema/backup.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { etcdUriOf } from '../../schema/etcd-uri.ts';
+import { refuseFurtherLoss } from '../../schema/loss.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { readAttachment } from '../../state-dir/attachment-file.ts';
 import { readClients } from '../../state-dir/clients-file.ts';
@@ -132,9 +133,17 @@ export async function rollBack(
     if (start === null) return { ...planned, ...(await direct(mirror, rollback, watcher)) };
     const damage = await verifyChosen(chosen, watcher);
     // A leg may have returned during the verification.
-    const current = await plan();
-    if (saves && current.refusal) throw current.refusal;
-    if (current.loss !== start.loss) await watcher.confirm(describe(current));
+    const planAgain = async (): Promise<PlannedStart> => {
+      const now = await plan();
+      if (saves && now.refusal) throw now.refusal;
+      return now;
+    };
+    let [confirmed, current] = [start, await planAgain()];
+    if (current.loss !== start.loss) {
+      await watcher.confirm(describe(current));
+      [confirmed, current] = [current, await planAgain()];
+    }
+    if (current.loss !== null) refuseFurtherLoss(current.losses, confirmed.losses, current.loss);
     const outcome = await whileActive(mirror, current, record, (onConnected) =>
       carryOut(mirror, rollback, watcher, { damage, onConnected, awaitsRecovery: true }),
     );

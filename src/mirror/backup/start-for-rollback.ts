@@ -24,11 +24,13 @@ import { refuseLegsInUse } from '../../legs/identity/legs-in-use.ts';
 import { findLostLog } from '../../legs/identity/lost-log.ts';
 import { deviceRequests, refuseOverlap } from '../../legs/open-legs.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../../schema/definition.ts';
+import type { Loss } from '../../schema/loss.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { publishDefinition } from '../../state-dir/record-file.ts';
 import { findStateFile, readStateFile } from '../../state-dir/state-file.ts';
+import { lossOfContents } from '../../store/activation-loss.ts';
 import type { MirrorFacts } from '../../store/mirror-store.ts';
 import { planActivation, startCommand } from '../activation/activate-mirror.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
@@ -46,6 +48,7 @@ export interface PlannedStart {
   readonly refusal: MirrorError | null;
   /** What happens to legs and log, as sentences without full stop; null: nothing. */
   readonly loss: string | null;
+  readonly losses: Loss;
   readonly sizeBytes: number;
   apply(): Promise<unknown>;
 }
@@ -133,7 +136,7 @@ async function planFromAnyLeg(
     provide(paths, next, moved, files, losses);
     return startCommand(mirror, 'activate', flags);
   };
-  return { refusal, loss, sizeBytes: next.sizeBytes, apply };
+  return { refusal, loss, losses: lossOfContents(losses), sizeBytes: next.sizeBytes, apply };
 }
 
 /** Without data, the mirror can neither be resized nor get another leg or log in the usual way. */

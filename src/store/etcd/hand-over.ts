@@ -18,11 +18,12 @@ import { unitOf } from '../../daemon/attach/outlive-mounts.ts';
 import type { MovePlan, MoveRequest } from '../../daemon/control/protocol/messages.ts';
 import { type Notice, notice } from '../../daemon/events/event-text.ts';
 import { every, pollUntil, sleep, within } from '../../io/timers.ts';
-import { isFit, type Standby } from '../../schema/status/mirror-status.ts';
+import { refuseFurtherLoss } from '../../schema/loss.ts';
+import { type ConnectedClient, isFit, type Standby } from '../../schema/status/mirror-status.ts';
 import { type Attachment, readAttachment } from '../../state-dir/attachment-file.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import { adviseOnUnfit, formatUnfit } from '../../status/cluster-risks.ts';
-import { formatDisconnection } from '../../status/format-peers.ts';
+import { formatDisconnection, lossOfClients } from '../../status/format-peers.ts';
 import { giveWay } from './give-way.ts';
 import { hostOf } from './node-name.ts';
 import { reserve } from './read-place.ts';
@@ -190,7 +191,7 @@ export class HandOver implements Succession {
     if (placeOf(snapshot, others.node) === 'here') await reserve(stored, snapshot, others.node);
   }
 
-  async move({ host, confirmed, dryRun }: MoveRequest): Promise<MovePlan> {
+  async move({ host, confirmed, losses, dryRun }: MoveRequest): Promise<MovePlan> {
     if (await this.#isHeld()) {
       const { name } = this.#request;
       const message = `${name} cannot move until its rollback is complete`;
@@ -203,6 +204,7 @@ export class HandOver implements Succession {
     if (loss !== null && !confirmed) {
       throw new MirrorError('CONFIRMATION_NEEDED', loss, {}, [confirm()]);
     }
+    if (losses !== undefined) refuseFurtherLoss(plan.losses ?? [], losses, loss);
     await this.#leave(node, notice('handed-over', 'plain', `handed over to ${to}`, { host: to }));
     return plan;
   }
@@ -226,12 +228,14 @@ export class HandOver implements Succession {
     const node = await pollUntil(findSuccessor, STANDBY_WAIT);
     if (node === undefined) throw noStandbyError(name, wanted, standbys);
     const isThere = node === own;
-    const loss = isThere ? null : await this.#findLoss(from);
-    return { from, to: hostOf(node), node, isThere, units: settings.current.run, loss };
+    const clients = isThere ? [] : await this.#findClients(from);
+    const loss = clients.length === 0 ? null : formatDisconnection(name, clients);
+    const losses = lossOfClients(clients);
+    return { from, to: hostOf(node), node, isThere, units: settings.current.run, loss, losses };
   }
 
-  /** Throws MIRROR_BUSY if nothing would remove the disk. */
-  async #findLoss(host: string): Promise<string | null> {
+  /** Those that a move disconnects. Throws MIRROR_BUSY if nothing would remove the disk. */
+  async #findClients(host: string): Promise<ConnectedClient[]> {
     const { name } = this.#request;
     const attacher = this.#attacherPid;
     if (this.#hasDisk && (attacher === null || this.#attachment?.units === undefined)) {
@@ -239,8 +243,7 @@ export class HandOver implements Succession {
       throw new MirrorError('MIRROR_BUSY', `${name} is attached by hand on ${host}`, {}, hint);
     }
     const { clients } = await this.#host.snapshot();
-    const others = clients.filter(({ pid }) => pid === null || pid !== attacher);
-    return others.length === 0 ? null : formatDisconnection(name, others);
+    return clients.filter(({ pid }) => pid === null || pid !== attacher);
   }
 
   async #leave(node: string, what: Notice): Promise<void> {

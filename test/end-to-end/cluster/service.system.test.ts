@@ -194,6 +194,31 @@ test('a waiting standby follows the lease, and `move` asks before it disconnects
   await one.becomes('standby');
 });
 
+testUnless(noEtcd ?? noFuse ?? missing('qemu-io'))(
+  '`move` does not disconnect a client that connects during its question',
+  async () => {
+    const { one, two } = await twoMachines();
+    await one.activate();
+    two.spawn('activate m --standby');
+    await one.findsSuccessor();
+    const client = await one.connect();
+    onTestFinished(() => client.close());
+    const connectAnother = async () => {
+      const uri = `nbd+unix:///m?socket=${path.join(one.stateDir, 'run/m.nbd')}`;
+      const other = execa('qemu-io', ['-r', '-f', 'raw', uri], { reject: false });
+      onTestFinished(async () => {
+        other.kill();
+        await other;
+      });
+      await expect.poll(async () => (await one.status()).clients.length, WAIT_LIMIT).toBe(2);
+    };
+    const { stderr } = await one.confirmAfter(connectAnother, 'move', 'm');
+    expect(stderr).toMatch(/more would be lost.*qemu-io.*MIRROR_BUSY/s);
+    expect((await one.confirmAfter(async () => {}, 'move', 'm')).exitCode).toBe(0);
+    await one.becomes('standby');
+  },
+);
+
 testUnless(
   noEtcd ?? noFuse ?? missing('unshare') ?? (process.geteuid() === 0 ? null : 'needs root'),
 )('a standby that has taken the mirror but reaches no leg gives way to one that does', async () => {

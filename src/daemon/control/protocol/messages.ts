@@ -86,6 +86,13 @@ interface PauseCheck extends Pick<StartCheck, 'scheduled'> {
   readonly ask: 'pauseCheck';
 }
 
+const CONSENT = {
+  /** False: refused with CONFIRMATION_NEEDED if clients would be disconnected or data lost. */
+  confirmed: flag,
+  /** What the question named; more is refused with MIRROR_BUSY. Absent: no limit, as with `--yes`. */
+  losses: optional(lossReader),
+};
+
 const controlRequest = tagged('ask', {
   status: object({ ask: oneOf('status') }),
   /** Regions in the given states; null: all. */
@@ -164,7 +171,7 @@ const controlRequest = tagged('ask', {
   throttleCheck: object({ ask: oneOf('throttleCheck'), throttle }),
   stopCheck: object({ ask: oneOf('stopCheck') }),
   /** Hands the mirror over. `host`: of a standby, or the name of its node; null: any. */
-  move: object({ ask: oneOf('move'), host: nullable(text), confirmed: flag, dryRun: flag }),
+  move: object({ ask: oneOf('move'), host: nullable(text), ...CONSENT, dryRun: flag }),
   awaitUnits: object({ ask: oneOf('awaitUnits') }),
   /** Asks which of these units of systemd the machine of the daemon lacks. */
   findUnits: object({ ask: oneOf('findUnits'), units: listOf(text) }),
@@ -173,11 +180,7 @@ const controlRequest = tagged('ask', {
   /** Asks whether `deactivate` would need a confirmation. */
   foreseeDeactivation: object({ ask: oneOf('foreseeDeactivation') }),
   /** Answered when the log is clean. No answer if the process dies before. */
-  deactivate: object({
-    ask: oneOf('deactivate'),
-    /** False: refused with CONFIRMATION_NEEDED if clients would be disconnected or data lost. */
-    confirmed: flag,
-  }),
+  deactivate: object({ ask: oneOf('deactivate'), ...CONSENT }),
 });
 export type ControlRequest = ValueOf<typeof controlRequest>;
 export type CheckRequest = Extract<ControlRequest, { readonly ask: `${string}Check` }>;
@@ -194,6 +197,7 @@ const movePlan = object({
   units: listOf(text),
   /** The clients that are disconnected, as a sentence. */
   loss: nullable(text),
+  losses: optional(lossReader),
 });
 export type MovePlan = ValueOf<typeof movePlan>;
 
@@ -228,7 +232,7 @@ const ANSWERS = {
   waiting: object({ waiting: waitingActivation }),
   move: object({ move: movePlan }),
   /** The message with which `deactivate` would be refused; null: none. */
-  loss: object({ loss: nullable(text) }),
+  loss: object({ loss: nullable(text), losses: optional(lossReader) }),
   started: object({ started: flag }),
   /** Null: systemd cannot be asked. */
   missingUnits: object({ missingUnits: nullable(listOf(text)), host: text }),

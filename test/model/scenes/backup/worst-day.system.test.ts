@@ -132,3 +132,15 @@ test('legs that die under an active mirror lead to the backup too', async () => 
   await m.do('deactivate m');
   await followAdvice(m, m.data);
 });
+
+test('a rollback spares another disk that gets the name of a leg during the question', async () => {
+  const { m } = await backedUp();
+  remove(m, ...LEGS);
+  const content = Buffer.alloc(MIB, 0x5a);
+  for (const file of ['c.img', 'd.img']) fs.writeFileSync(m.at(file), content);
+  const exchange = async () => fs.renameSync(m.at('d.img'), m.at('c.img'));
+  const words = ['backup', 'rollback', 'm', '--new-leg', m.at('c.img')];
+  const { stderr } = await m.mirror.confirmAfter(exchange, ...words);
+  expect(stderr).toContain('more would be lost than was confirmed');
+  expect(fs.readFileSync(m.at('c.img')).equals(content)).toBe(true);
+});

@@ -82,3 +82,16 @@ test.each(['unrelated', 'a copy of that leg', 'a copy of the other leg'])(
     expect((await mirror.status()).legs[1]).toMatchObject({ path: legs[1], works: true });
   },
 );
+
+test.each([
+  ['a client connects', (mirror: ModelMirror) => mirror.connect(), 75],
+  ['the legs are deleted', async ({ legs }: ModelMirror) => legs.map((leg) => fs.rmSync(leg)), 75],
+  ['nothing happens', async () => {}, 0],
+])('`deactivate` loses no more than it asked about if %s meanwhile', async (_, act, exitCode) => {
+  const mirror = await activeMirror();
+  await mirror.connect();
+  const ran = await mirror.confirmAfter(() => act(mirror), 'deactivate', 'm');
+  expect(ran.exitCode).toBe(exitCode);
+  expect(ran.stderr.includes('more would be lost than was confirmed')).toBe(exitCode !== 0);
+  expect((await mirror.status()).active).toBe(exitCode !== 0);
+});
