@@ -2,6 +2,8 @@
 import { statSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { stepAfterGrowth } from '../../../src/mirror/attach/grow-attached-device.ts';
+import { changeAttachment, removeAttachment } from '../../../src/state-dir/attachment-file.ts';
+import { withOwnSockets } from '../../../src/state-dir/paths.ts';
 import { testUnless } from '../../io/scratch-devices.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
@@ -33,6 +35,19 @@ testUnless(noFuse)('resize explains that the file of nbdfuse must be attached ag
   await mirror.do('detach', 'm');
   await mirror.do('attach', 'm');
   expect(statSync(device).size).toBe(6 * MIB);
+});
+
+test.each([
+  [{ mountPoint: '/my srv' }, " --mount '/my srv'"],
+  [{ mountPoint: null, units: [] }, ''],
+  [{ mountPoint: null, units: ['db.service'] }, ' --when-active'],
+])('the advised `attach` after growth repeats the options of %j', async (how, options) => {
+  const mirror = await InProcessMirror.create(scratchDirectory(), 2, 'zero', '--nosync');
+  const [paths, device] = [withOwnSockets(mirror), `${mirror.stateDir}/m.disk`];
+  changeAttachment(paths, 'm', () => ({ device, activated: false, ...how }));
+  onTestFinished(() => removeAttachment(paths, 'm'));
+  const { attached } = JSON.parse(await mirror.do('resize', 'm', '6M', '--grow-legs', '--json'));
+  expect(attached.text.split(' && ').at(-1)).toBe(`mirrorctl attach m${options}`);
 });
 
 test.each([
