@@ -115,3 +115,8 @@ export const restartWith = (mirror: string, options: Options = {}): CommandWords
   commandTo.deactivate(mirror),
   commandTo.activate(mirror, options),
 ];
+
+export function commandsToAllowWrites(mirror: string, isActive: boolean): CommandWords[] {
+  const options = { readWrite: true };
+  return isActive ? restartWith(mirror, options) : [commandTo.activate(mirror, options)];
+}

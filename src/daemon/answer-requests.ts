@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { command, confirm, step } from '../core/advice.ts';
 import { type ByteRanges, commonBytes, joinRanges } from '../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
-import { restartWith } from '../core/operation.ts';
+import { commandsToAllowWrites } from '../core/operation.ts';
 import { byteCount } from '../core/units.ts';
 import { findLegIndex } from '../engine/changes/change-rules.ts';
 import { lineAfterRollback } from '../engine/changes/last-backup.ts';
@@ -365,7 +365,7 @@ export class RequestHandler {
   #refuseIfReadOnly(): void {
     if (!this.#activeStore.isReadOnly) return;
     const { name } = this.#activeStore.table.definition;
-    const hint = [step('', ...restartWith(name, { readWrite: true }))];
+    const hint = [step('', ...commandsToAllowWrites(name, true))];
     throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, {}, hint);
   }
 

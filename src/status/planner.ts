@@ -8,10 +8,10 @@ import { type Advice, type CommandWords, formatStep, type Step, step } from '../
 import { attempt, isEtcdAway, type MirrorError } from '../core/errors.ts';
 import {
   commandOf,
+  commandsToAllowWrites,
   commandTo,
   type Operation,
   operationOf,
-  restartWith,
 } from '../core/operation.ts';
 import { changeDefinition, type MirrorChange } from '../engine/changes/change-rules.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
@@ -124,7 +124,9 @@ export function advise(view: MirrorView, wanted: Advice): PlannedAdvice {
   });
   if (rulings.some(({ answer }) => answer === 'read-only')) {
     const sentence = 'to change or repair it, allow writes first: ';
-    steps.push(...allowed(step(sentence, ...commandsToAllowWrites(view))));
+    steps.push(
+      ...allowed(step(sentence, ...commandsToAllowWrites(view.definition.name, view.isActive))),
+    );
   }
   const blockedBy = rulings.find((one) => one.answer === 'blocked')?.error ?? null;
   return {
@@ -132,9 +134,4 @@ export function advise(view: MirrorView, wanted: Advice): PlannedAdvice {
     blockedBy,
     isBlocked: blockedBy !== null && rulings.every(({ answer }) => answer !== 'yes'),
   };
-}
-
-function commandsToAllowWrites({ definition: { name }, isActive }: MirrorView): CommandWords[] {
-  const options = { readWrite: true };
-  return isActive ? restartWith(name, options) : [commandTo.activate(name, options)];
 }

@@ -18,7 +18,8 @@
  */
 
 import { stripVTControlCharacters } from 'node:util';
-import { formatAdvice } from '../../core/advice.ts';
+import { formatAdvice, formatStep, step } from '../../core/advice.ts';
+import { commandsToAllowWrites } from '../../core/operation.ts';
 import { printable } from '../../core/printable.ts';
 import { formatBytes, formatCount } from '../../core/sizes.ts';
 import { widthOf } from '../../core/text-width.ts';
@@ -252,11 +253,12 @@ function stepsOf(status: ObservedStatus): ShownStep[] {
   const standsIn = advised.length === 0 && verdict.step !== '' && verdict.step !== start;
   const offer = (isDue: boolean, sentence: string, commands: string): ShownStep[] =>
     isDue ? [{ sentence, commands }] : [];
+  const allowWrites = formatStep(step('', ...commandsToAllowWrites(name, status.active)));
   const steps = [
     ...advised,
     ...offer(standsIn && !onlyRecovers(status), verdict.step, ''),
     ...offer(start !== null && !isStartAdvised, 'to start the daemon: ', start ?? ''),
-    ...offer(isOnlyReadOnly(status), 'to allow writes: ', commandsToAllowWrites(status)),
+    ...offer(isOnlyReadOnly(status), 'to allow writes: ', allowWrites),
     ...offer(undeliveredAlerts > 0, 'to see why alerts wait: ', `mirrorctl events ${name} --test`),
     ...offer(needsCheck, 'to check the rest: ', `mirrorctl check ${name}`),
     ...offer(mayClear, 'to clear the incidents: ', `mirrorctl acknowledge ${name}`),
@@ -268,12 +270,6 @@ function stepsOf(status: ObservedStatus): ShownStep[] {
 /** A problem has its own advice, which may have to come before any write. */
 const isOnlyReadOnly = ({ readOnly, verdict, advice, waiting }: ObservedStatus): boolean =>
   readOnly && verdict.problem === null && advice.length === 0 && waiting === null;
-
-function commandsToAllowWrites({ name, active }: ObservedStatus): string {
-  const commands = [`mirrorctl activate ${name} --read-write --detach`];
-  if (active) commands.unshift(`mirrorctl deactivate ${name}`);
-  return commands.join(' && ');
-}
 
 function stepParts(steps: readonly ShownStep[], { columns }: Screen): Part[] {
   return steps.map(({ sentence, commands }, index): Part => {

@@ -36,7 +36,7 @@ import {
   withoutBytes,
 } from '../../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
-import { ANY_LEG, commandTo } from '../../core/operation.ts';
+import { ANY_LEG, commandsToAllowWrites, commandTo } from '../../core/operation.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { areZeroes } from '../../io/block-digests.ts';
 import { pollUntil } from '../../io/timers.ts';
@@ -175,10 +175,7 @@ async function refuseUnready(
   const backup = [directory, ...(at === null ? [] : ['--at', at])];
   refuseAttached(paths, name);
   const stop = mirror.isActiveHere() ? [commandTo.deactivate(name)] : [];
-  if (definition.readOnly) {
-    const allow = commandTo.activate(name, { readWrite: true });
-    throw cannotRollBack(name, 'USAGE', 'it is read-only', step('', ...stop, allow));
-  }
+  refuseReadOnly(definition, stop.length > 0);
   if (stop.length === 0) return;
   await refuseActive(
     mirror,
@@ -199,10 +196,7 @@ async function refuseUnreadyShared(
     const replace = step('instead: ', commandTo.replace(name, ANY_LEG));
     throw cannotRollBack(name, 'USAGE', 'with a log in etcd it takes no --new-leg', replace);
   }
-  if (definition.readOnly) {
-    const allow = commandTo.activate(name, { readWrite: true });
-    throw cannotRollBack(name, 'USAGE', 'it is read-only', step('', allow));
-  }
+  refuseReadOnly(definition, false);
   if (readAttachment(paths, name)?.units === undefined) refuseAttached(paths, name);
   await refuseOtherMachines(mirror, shared);
   if (!(await isServedHere(mirror))) return;
@@ -214,6 +208,11 @@ async function refuseUnreadyShared(
   );
   if (admit('rollBackActive', status).answer === 'refuse')
     throw cannotRollBack(name, 'LEG_NEEDED', status.attention.status, ...status.advice);
+}
+
+function refuseReadOnly({ name, readOnly }: MirrorDefinition, isActive: boolean): void {
+  const allow = step('', ...commandsToAllowWrites(name, isActive));
+  if (readOnly) throw cannotRollBack(name, 'USAGE', 'it is read-only', allow);
 }
 
 function refuseClients(name: string, clients: MirrorStatus['clients'] = null): void {

@@ -7,6 +7,7 @@ import { chooseBackup, overwrite } from '../../backup/restore-backup.ts';
 import { type Advice, command, type Step, step } from '../../core/advice.ts';
 import { between } from '../../core/byte-ranges.ts';
 import { expected, MirrorError, type MirrorErrorCode } from '../../core/errors.ts';
+import { commandsToAllowWrites } from '../../core/operation.ts';
 import { areZeroes } from '../../io/block-digests.ts';
 import { describeContent } from '../../io/identity/device-content.ts';
 import { whyTooLarge } from '../../io/open/file-size-limit.ts';
@@ -72,9 +73,8 @@ export async function checkRoomForImage(mirror: MirrorAccess): Promise<void> {
 
 export function isReadOnly(mirror: MirrorAccess): MirrorError {
   const { name } = mirror;
-  const stop = mirror.isActiveHere() ? [command`mirrorctl deactivate ${name}`] : [];
-  const allow = command`mirrorctl activate ${name} --read-write --detach`;
-  return refusal(name, 'USAGE', 'it is read-only', step('', ...stop, allow));
+  const allow = commandsToAllowWrites(name, mirror.isActiveHere());
+  return refusal(name, 'USAGE', 'it is read-only', step('', ...allow));
 }
 
 /** Throws unless what this machine reads is all that the mirror holds, and stays so. */
