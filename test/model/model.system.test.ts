@@ -111,7 +111,7 @@ test('an unplugged disk with the only right block is awaited, and is good again 
   const [, gone, back] = transcript.join('\n').split('status m\n');
   expect(gone).toMatch(/at risk.*works again: mirrorctl leg clear m b\n.*otherwise write/s);
   expect(gone).toContain('/mnt/b has failed and may have them; these bytes will be lost');
-  expect(back).toMatch(/ne copy( is left)?, on b\./);
+  expect(back).toContain('a had damage, now repaired. All data is safe on a and b.');
 });
 
 test('damage is repaired although the state directory has filled up since it was found', async () => {

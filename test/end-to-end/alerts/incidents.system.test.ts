@@ -62,7 +62,7 @@ testUnless(noMounts)('full legs are healthy again when their file system has spa
   await expect(client.write(0, Buffer.alloc(BLOCK, 1))).rejects.toThrow('error 28');
   expect(await mirror.run('status', 'm', '--check')).toMatchObject({
     exitCode: 1,
-    stdout: expect.stringMatching(/no leg has space left\n +action: free space for /),
+    stdout: expect.stringMatching(/^Next: free space for .*no leg has space left$/ms),
   });
   rmSync(path.join(disk, 'filler'));
   await mirror.do('wait', 'm', '--until', 'healthy');
