@@ -4,6 +4,7 @@ import { expected, MirrorError } from '../../core/errors.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { DaemonParent } from '../../daemon/process/background-process.ts';
 import { lossIn } from '../../engine/changes/last-copy.ts';
+import { identityAt } from '../../io/identity/device-identity.ts';
 import { joinLosses } from '../../legs/examine-legs.ts';
 import { findLossUnderLog } from '../../legs/identity/log-place.ts';
 import { findLostLog } from '../../legs/identity/lost-log.ts';
@@ -81,10 +82,10 @@ export async function findLossOfSource(
     const { loss, answer } = await findLossOfTrust(mirror, { leg, regions: null, onLook });
     return { loss, losses: lossIn(await mirror.definition(), answer) };
   });
-  const underLog = logIntent === 'init' ? await findLossAtLog(mirror) : null;
+  const underLog = logIntent === 'init' ? await findLossAtLog(mirror) : NO_LOSS;
   return {
-    loss: joinLosses(underLog, lastCopies.loss),
-    losses: [...lastCopies.losses, ...(underLog === null ? [] : [lossOf('content')])],
+    loss: joinLosses(underLog.loss, lastCopies.loss),
+    losses: [...lastCopies.losses, ...underLog.losses],
   };
 }
 
@@ -112,11 +113,14 @@ async function withAllLosses(
 }
 
 /** The place of a log that is lost is not written, because the log moves. */
-async function findLossAtLog(mirror: Mirror): Promise<string | null> {
+async function findLossAtLog(mirror: Mirror): Promise<FoundLoss> {
   const { paths } = mirror;
   const definition = await mirror.definition();
   const lost = findLostLog(paths, definition, findStateFile(paths, definition));
-  return lost === null ? findLossUnderLog(definition.log) : null;
+  const { log } = definition;
+  const loss = lost === null ? findLossUnderLog(log) : null;
+  if (loss === null || log.type !== 'disk') return NO_LOSS;
+  return { loss, losses: [lossOf('content', log.path, [], identityAt(log.path)?.id)] };
 }
 
 /** A script needs --yes for a stale source. A terminal and the dashboard ask instead. */
