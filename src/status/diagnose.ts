@@ -18,9 +18,9 @@ import {
 } from '../schema/status/diagnosis.ts';
 import type { Health } from '../schema/status/mirror-status.ts';
 import { isOutdatedSum } from '../schema/trouble-record.ts';
+import { dependsOnDeletedLegs } from './deleted-legs.ts';
 import { gradedIn } from './graded-blocks.ts';
 import { findHeldLegs } from './held-legs.ts';
-import { areAllDeleted } from './leg-problem.ts';
 import type {
   ActiveObservation,
   InactiveObservation,
@@ -152,7 +152,7 @@ const FINDERS: Readonly<Record<ProblemId, Finder>> = {
   'legs-full': inDaemon(({ areLegsFull }) => areLegsFull),
   'rollback-unfinished': anywhere(({ interruptedRollback }) => interruptedRollback !== null),
   'bytes-unreadable': inDaemon(({ engine }) => engine.unreadable.length > 0),
-  'legs-deleted': inDaemon(({ engine, targets }) => areAllDeleted(engine.inSync, targets)),
+  'legs-deleted': inDaemon(({ engine, targets }) => dependsOnDeletedLegs(engine, targets)),
   'mount-frozen': anywhere(({ stuckFreezes }) => stuckFreezes.length > 0),
   'disk-dead': inDaemon(({ deadDisk }) => deadDisk !== null),
   'leg-held': anywhere((seen) => findHeldLegs(seen).length > 0, 'engine', 'plan'),

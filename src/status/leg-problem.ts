@@ -395,11 +395,6 @@ export function targetProblem(place: LegPlace, target: PathTarget): LegProblem {
   return { ...problemOf('gone', 'was deleted or renamed', action), usesOld: true };
 }
 
-/** The data exists only in files that are open, and have no name. */
-export function areAllDeleted(inSync: readonly number[], targets: readonly PathTarget[]): boolean {
-  return inSync.length > 0 && inSync.every((leg) => targets[leg]?.isDeleted === true);
-}
-
 /** The legs that are online but fail as a whole, so a read that fails says nothing about their data. */
 export function findFailingLegs({ engine, legProblems, targets }: ActiveObservation): number[] {
   return engine.legs.flatMap(({ isOffline, isOnTrial, letter }, leg) => {

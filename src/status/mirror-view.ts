@@ -5,12 +5,15 @@ import { commandTo, type Operation, operationOf, operationsIn } from '../core/op
 import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
+import { dependsOnDeletedLegs } from './deleted-legs.ts';
 import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
 
 export interface MirrorView {
   readonly definition: MirrorDefinition;
   readonly isActive: boolean;
   readonly isReadOnly: boolean;
+  /** Good data exists only in deleted files, which the daemon keeps open. */
+  readonly mustStayActive: boolean;
   /** Null: unknown, because an earlier command of the same step has changed it. */
   readonly syncState: LegSyncState | null;
   /** A check that keeps another from starting. `stuck`: waiting for an idle mirror would not outlast it. */
@@ -30,6 +33,7 @@ export function viewOf(seen: Observation): MirrorView {
     definition: seen.definition,
     isActive,
     isReadOnly: seen.readOnly,
+    mustStayActive: isActive && dependsOnDeletedLegs(seen.engine, seen.targets),
     syncState: syncStateOf(seen),
     check: isActive ? checkOf(seen) : 'none',
     awaitsLeg: !isActive && findAwaitedLeg(seen) !== undefined,
@@ -42,6 +46,7 @@ export const awaitingLeg = (definition: MirrorDefinition): MirrorView => ({
   definition,
   isActive: false,
   isReadOnly: definition.readOnly,
+  mustStayActive: false,
   syncState: null,
   check: 'none',
   awaitsLeg: true,

@@ -32,6 +32,7 @@ function allows(view: MirrorView, operation: Operation): Ruling {
     commands: [...first, commandOf(operation)],
   });
   if (view.isReadOnly && writes(operation)) return { answer: 'read-only' };
+  if (verb === 'deactivate' && view.mustStayActive) return { answer: 'no' };
   if (verb === 'activate') return { answer: 'yes', commands: [activation(view, operation)] };
   if (verb.startsWith('leg ')) return refuseChange(view, operation) ?? yes();
   // Only a daemon compares the legs of a mirror whose log is in etcd.

@@ -194,9 +194,21 @@ const actionWhenMended = (place: LegPlace): Step =>
   step(`when ${quoted(place.path)} works again: `, commandToClear(place));
 
 /** A deleted file cannot be put back, but it can be copied while it is open. */
-export function deletedAttention({ definition, engine }: ActiveObservation): Attention {
+export function deletedAttention(seen: ActiveObservation): ProblemText {
+  const { definition, engine, targets, readOnly, exports } = seen;
   const { legs } = definition;
-  const status = 'all legs that are in sync were deleted; the data is lost when the daemon ends';
+  const isLegLeft = engine.inSync.some((leg) => targets[leg]?.isDeleted !== true);
+  const status = isLegLeft
+    ? 'some data is good only on a deleted leg; it is lost when the daemon ends'
+    : 'all legs that are in sync were deleted; the data is lost when the daemon ends';
+  const headline = isLegLeft ? 'The last good copy was deleted' : undefined;
+  if (readOnly || isLegLeft) {
+    const [what, words] = readOnly
+      ? ['copy its data', command`nbdcopy ${exports[0] ?? ''} FILE`]
+      : ['repair the other leg', commandTo.check(definition.name, { repair: true })];
+    const sentence = `keep the mirror active, and ${what}`;
+    return { status, headline, step: sentence, action: [step(`${sentence}: `, words)] };
+  }
   const [index = 0] = engine.inSync;
   const isCopying = engine.inSync.some((leg) => legs[leg]?.stage === 'leaving');
   const online = engine.legs.map(({ isOffline }) => !isOffline);

@@ -186,7 +186,8 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
     }),
   },
   'legs-deleted': {
-    meaning: 'All legs that are in sync were deleted, so the data is lost when the daemon ends.',
+    meaning:
+      'The last good copy of some or all data was deleted, so it is lost when the daemon ends.',
     headline: 'All complete legs were deleted',
     step: 'keep the mirror active, and replace a leg',
     describe: ofDaemon(deletedAttention),

@@ -26,8 +26,9 @@ import { isSameLeg } from '../schema/definition.ts';
 import { isLoneLeg } from '../schema/lone-leg.ts';
 import type { LegDiagnosis } from '../schema/status/diagnosis.ts';
 import { isOutdatedSum } from '../schema/trouble-record.ts';
+import { dependsOnDeletedLegs } from './deleted-legs.ts';
 import { gradedIn } from './graded-blocks.ts';
-import { areAllDeleted, findFailingLegs } from './leg-problem.ts';
+import { findFailingLegs } from './leg-problem.ts';
 import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
 import { staleBytesOn } from './stale-bytes.ts';
 import { isOutOfDate } from './unknown-facts.ts';
@@ -145,7 +146,7 @@ function judgeSafety(seen: Observation): Safety {
   if (mayOmittedLegHelp(seen)) return atRisk('incomplete');
   if (lost > 0) return { safety: 'lost', bytes: lost };
   if (isHalfRolledBack(seen)) return atRisk('rollback');
-  if (seen.source === 'daemon' && areAllDeleted(seen.engine.inSync, seen.targets))
+  if (seen.source === 'daemon' && dependsOnDeletedLegs(seen.engine, seen.targets))
     return atRisk('deleted');
   if (seen.legs.some(({ fault }) => fault === 'diverged')) return atRisk('diverged');
   if (seen.source === 'store' && !seen.plan.ok && seen.canServe) return NOT_KNOWN;

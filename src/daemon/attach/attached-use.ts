@@ -88,7 +88,7 @@ export function describeDeactivationLoss(
 ): string | null {
   const { answer, because } = admit('deactivate', known);
   const were = because.length > 0 ? 'were' : 'may have been';
-  const deleted = `the legs of ${name} that are in sync ${were} deleted; their data would be lost`;
+  const deleted = `the last good legs of ${name} ${were} deleted; their data would be lost`;
   const losses = [
     ...(answer === 'allow' ? [] : [deleted]),
     ...(clients.length > 0 ? [describeDisconnection(paths, name, clients)] : []),

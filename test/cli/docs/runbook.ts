@@ -61,8 +61,9 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
       'Bring back an offline or failed leg, or write the bytes from a backup and run a check. `mirrorctl recovery skip m0` [gives them up](repairing.md#bad-sectors), or with `--from` takes them from a leg that is behind.',
   },
   'legs-deleted': {
+    says: ['The last good copy was deleted'],
     remedy:
-      '**Keep the mirror active.** Run `mirrorctl leg replace m0 LEG NEW`, then `mirrorctl wait m0 --until in-sync`.',
+      '**Keep the mirror active.** Run `mirrorctl leg replace m0 LEG NEW`, then `mirrorctl wait m0 --until in-sync`. If a corrupt leg is left, run `mirrorctl check m0 --repair` first. From a read-only mirror, copy the data with `nbdcopy`.',
   },
   'leg-failed': {
     says: ['LEG is gone', 'LEG is away', 'LEG is offline', 'LEG is full'],

@@ -2,7 +2,8 @@
 import path from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { ModelMirror, makeFile } from '../support/model-mirror.ts';
-import { bootNewMachine, fs, KIB, MIB, poll, scratchDirectory } from '../support/stage.ts';
+import { bootNewMachine, fileAt, fs, KIB, MIB, poll, scratchDirectory } from '../support/stage.ts';
+import { BLOCK, summedMirror } from '../support/summed-mirror.ts';
 
 const SECTOR = 4 * KIB;
 const [KEPT, WRITTEN] = [MIB / 2 + SECTOR, MIB + SECTOR];
@@ -99,6 +100,24 @@ test('with --hold-on-failure, no write waits for a leg that is being replaced', 
   await mirror.do('recovery', 'resume', 'm');
   await mirror.inSync();
   expect((await mirror.status()).health).toBe('ok');
+});
+
+test('a read-only mirror is not restarted while only a deleted leg has a block right', async () => {
+  const { mirror, legs, data } = await summedMirror(2);
+  await mirror.inSync();
+  await mirror.do('deactivate', 'm', '--yes');
+  fileAt(legs[0]).bytes.fill(0xbd, 0, BLOCK);
+  await mirror.activate('--read-only');
+  await mirror.run('check', 'm');
+  fs.rmSync(legs[1]);
+  await poll(async () => (await mirror.status()).problems[0]).toBe('legs-deleted');
+  const { advice } = await mirror.status();
+  expect(advice.flatMap(({ commands }) => commands).map(([program]) => program)).toEqual([
+    'nbdcopy',
+  ]);
+  expect((await mirror.run('deactivate', 'm')).stderr).toContain('[CONFIRMATION_NEEDED]');
+  const read = await (await mirror.connect()).read(0, BLOCK);
+  expect(data.subarray(0, BLOCK).equals(read)).toBe(true);
 });
 
 test('a spare saves the data when all legs were deleted', async () => {
