@@ -349,6 +349,8 @@ export class Owner {
   /** Runs a step even if it loses data. So only its refusal is judged, and the history ends with it. */
   async tryAdvice(index: number): Promise<void> {
     const { site, oracle, atlas, client, faults, desk } = this.#stage;
+    // A shortened history may have lost the step that boots a machine.
+    if (desk === null) return;
     const { advice, problems, attention } = await this.#stage.askStatus();
     site.transcript?.push(`  advice: ${attention.status}; ${attention.action}`);
     await client.disconnect();
