@@ -17,7 +17,11 @@ import { ANY_LEG, commandOf, commandTo, operationsIn, restartWith } from '../cor
 import { quoted } from '../core/printable.ts';
 import { formatAmount, formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
 import { type LegIndex, legIndex } from '../core/units.ts';
-import { actionIfMoved, describeChoice } from '../engine/activation/activation-plan.ts';
+import {
+  actionIfMoved,
+  describeChoice,
+  describeWork,
+} from '../engine/activation/activation-plan.ts';
 import { namedBytes, withoutSureCopy } from '../engine/changes/last-copy.ts';
 import { formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
 import { ABANDONED } from '../io/timed-backend.ts';
@@ -573,10 +577,10 @@ export function plannedCopyAttention(seen: InactiveObservation): ProblemText | n
     const status = `the next activation is refused until you choose a version: ${reason}`;
     return { headline, status, action, leg, step: STEP_FOR_TWO_VERSIONS };
   }
-  const choice = describeChoice(plan.value, Boolean(seen.checksums?.coveredBytes));
-  const next = choice
-    ? `${amount} were in use at the crash; the next activation compares them, and ${choice}`
-    : `the next activation copies ${amount} from ${sourcePath}: ${reason}`;
+  const hasSums = Boolean(seen.checksums?.coveredBytes);
+  const next = describeChoice(plan.value, hasSums)
+    ? `${amount} were in use at the crash; the next activation ${describeWork(plan.value, hasSums, 'them')}`
+    : `the next activation ${describeWork(plan.value, hasSums, amount)}: ${reason}`;
   return {
     headline: hasCrashed(seen) ? CRASHED : undefined,
     status: next,

@@ -465,6 +465,12 @@ export function describePlan(
 export const formatHold = (path: string): string =>
   `${path} keeps its version until you choose one`;
 
+/** Continues "the next activation". `what`: the regions that are not in sync. */
+export function describeWork(plan: ActivationPlan, hasSums: boolean, what: string): string {
+  const choice = describeChoice(plan, hasSums);
+  return choice ? `compares ${what}, and ${choice}` : `copies ${what} from ${plan.sourcePath}`;
+}
+
 /** What chooses between legs that differ after a crash (checksums/pick-version.ts). Null: only the primary. */
 export function describeChoice(plan: ActivationPlan, hasSums: boolean): string | null {
   const voters = countComparedLegs(plan);

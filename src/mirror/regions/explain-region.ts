@@ -18,7 +18,7 @@ import { RegionGeometry } from '../../core/region-geometry.ts';
 import { formatDuration, formatRegions, toTheSecond } from '../../core/sizes.ts';
 import { regionIndex } from '../../core/units.ts';
 import type { RegionFacts } from '../../daemon/control/protocol/region-facts.ts';
-import { describeChoice } from '../../engine/activation/activation-plan.ts';
+import { describeWork } from '../../engine/activation/activation-plan.ts';
 import type { RegionState } from '../../engine/region/region-transitions.ts';
 import { type CheckReport, type Damage, rangesOfRuns } from '../../schema/check-report.ts';
 import { wordForLeg } from '../../schema/leg-names.ts';
@@ -353,8 +353,9 @@ function nextOffline(status: MirrorStatus, facts: MirrorFacts, held: readonly nu
   if (gone.length > 0 && gone.length === others.length) {
     return `recovery waits until ${gone.map(({ path }) => path).join(', ')} is available`;
   }
-  const choice = plan.ok && describeChoice(plan.value, Boolean(status.checksums?.coveredBytes));
-  const work = choice ? `compares it, and ${choice}` : `copies it from ${pathOf(status, primary)}`;
+  const work = plan.ok
+    ? describeWork(plan.value, Boolean(status.checksums?.coveredBytes), 'it')
+    : `copies it from ${pathOf(status, primary)}`;
   const except = held.length > 0 ? `; it leaves ${pathsOf(status, held)} alone` : '';
   const reason = plan.ok ? plan.value.reason : plan.error.message;
   return `the next activation ${work}: ${reason}${except}`;

@@ -174,7 +174,7 @@ function observeLostData(
 }
 
 /** The checksums as the next activation will find them; null: they are off. */
-function readChecksums(paths: StatePaths, facts: MirrorFacts): MirrorStatus['checksums'] {
+export function readChecksums(paths: StatePaths, facts: MirrorFacts): MirrorStatus['checksums'] {
   if (!wantsChecksums(paths, facts.definition)) return null;
   const read = attempt(() => {
     const sums = facts.readSums?.();

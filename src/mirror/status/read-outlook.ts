@@ -2,6 +2,7 @@
 
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
 import { formatBytes, formatRegions } from '../../core/sizes.ts';
+import { describeWork } from '../../engine/activation/activation-plan.ts';
 import type { Outlook } from '../../forensics/log/outlook.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { isCause } from '../../schema/account-causes.ts';
@@ -14,6 +15,7 @@ import { readSettings } from '../../state-dir/settings-file.ts';
 import type { MirrorFacts } from '../../store/mirror-store.ts';
 import { isServedHere } from '../daemon-connection.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
+import { readChecksums } from './inactive-status.ts';
 import { isActiveElsewhere } from './read-status.ts';
 
 export interface InactiveMirror {
@@ -111,12 +113,16 @@ function describeNext(paths: StatePaths, facts: MirrorFacts): Pick<Outlook, 'nex
     return { next: `is refused${unless}: ${cause}`, isRefused: true };
   }
   const { plan, missing, loss } = predicted.value;
-  const amount = `${formatRegions(plan.copyRegions)} (${formatBytes(plan.copyBytes)}) from ${plan.sourcePath}`;
-  const copy = definition.readOnly
-    ? `copies nothing, because the mirror is read-only: reads ${amount} only`
-    : `copies ${amount}: ${plan.reason}`;
+  const amount = `${formatRegions(plan.copyRegions)} (${formatBytes(plan.copyBytes)})`;
+  const describeResync = (): string => {
+    if (plan.copyRegions === 0) return `copies nothing: all regions are in sync (${plan.reason})`;
+    if (definition.readOnly)
+      return `copies nothing, because the mirror is read-only: reads ${amount} from ${plan.sourcePath} only`;
+    const hasSums = Boolean(readChecksums(paths, facts)?.coveredBytes);
+    return `${describeWork(plan, hasSums, amount)}: ${plan.reason}`;
+  };
   const parts = [
-    plan.copyRegions === 0 ? `copies nothing: all regions are in sync (${plan.reason})` : copy,
+    describeResync(),
     ...[...missing.values()].map(({ message }) => `starts degraded: ${message}`),
     ...(loss === null ? [] : [`asks first: ${loss}`]),
   ];

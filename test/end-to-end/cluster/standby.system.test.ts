@@ -129,7 +129,7 @@ test('`log dump` and the dashboard show the log in etcd after a crash and a deac
   const { lastSession, dirtyRegions, regionCount, mirrorctlOnResume } = await dump();
   expect(lastSession).toBe('crashed');
   expect(regionCount - dirtyRegions).toBe((await first.status()).inSyncRegions);
-  expect(mirrorctlOnResume).toContain(`copies ${dirtyRegions || 'nothing'}`);
+  expect(mirrorctlOnResume).toMatch(new RegExp(`^(copies|compares) ${dirtyRegions || 'nothing'}`));
   const picture = path.join(first.directory, 'screen.txt');
   await execa(MIRRORCTL, ['tui', 'm', '--state-dir', first.stateDir, '--export', picture]);
   expect(await readFile(picture, 'utf8')).toMatch(/CRASHED.*Next activation/s);
