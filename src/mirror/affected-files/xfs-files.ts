@@ -19,11 +19,12 @@ export async function findXfsUses(
 ): Promise<void> {
   await withData(await openVolume(programs, volume), async (fd) => {
     const replay = (overlay: number): Promise<void> => mountAndUnmount(programs, overlay);
-    const replayed = (await hasDirtyLog(programs, fd))
+    const isDirty = await hasDirtyLog(programs, fd);
+    const replayed = isDirty
       ? await found.openReplayed(programs, volume, obstacleToMount(programs, volume), replay)
       : null;
-    if (replayed === null) await search(programs, fd, found);
-    else await withData(replayed, (overlay) => search(programs, overlay, found));
+    if (replayed === null) await search(programs, fd, found, isDirty);
+    else await withData(replayed, (overlay) => search(programs, overlay, found, false));
   });
 }
 
@@ -61,7 +62,13 @@ async function mountAndUnmount(programs: Programs, overlay: number): Promise<voi
   if (!hasSucceeded) throw new LookupFailure('the kernel cannot mount an overlay of this XFS');
 }
 
-async function search(programs: Programs, fd: number, found: FoundUses): Promise<void> {
+/** `isOutdated`: the log has changes that the rest of the file system lacks. */
+async function search(
+  programs: Programs,
+  fd: number,
+  found: FoundUses,
+  isOutdated: boolean,
+): Promise<void> {
   const ask = (commands: readonly string[]): Promise<string[]> => askXfsDb(programs, fd, commands);
   const [superblock = '', free = ''] = await ask([`sb 0\nprint ${FIELDS.join(' ')}`, 'freesp -d']);
   const field = (name: (typeof FIELDS)[number]): number =>
@@ -101,6 +108,8 @@ async function search(programs: Programs, fd: number, found: FoundUses): Promise
       ),
   };
   if (found.left.length > 0) await walkFiles(tree, found);
+  // What looks unused may belong to a file that only the log knows.
+  if (isOutdated) return;
   const beyond = between(field('dblocks') * blockBytes, Number.MAX_SAFE_INTEGER);
   const unused = [...placesIn(free, /^ *(\d+) +(\d+) +(\d+)$/gm), beyond];
   found.add([{ use: usedAs('free'), ranges: unused }]);
