@@ -55,7 +55,8 @@ export interface Report {
   readonly doubtful: NamedBytes | null;
   /** As in `events --incidents --json`; the conclusion is about the last one. */
   readonly incidents: readonly Account[];
-  readonly legs: readonly string[];
+  /** Those that were given, or else the mirror's. `index`: in the mirror; null: not known. */
+  readonly legs: readonly { readonly index: number | null; readonly place: string }[];
   readonly log: ReportedLog | null;
   readonly mirror: PublicFacts | null;
   readonly events: ReturnType<typeof publicEvents>;
@@ -108,7 +109,7 @@ export async function buildReport(
     })),
     legs: legsOf(evidence),
     log: dump && describeLog(log, dump, compared),
-    mirror: describeMirror(evidence),
+    mirror: describeMirror(evidence, compared?.differing),
     events: publicEvents(evidence.events),
     notes: [...notes, ...(found?.notes ?? [])],
   });
@@ -125,8 +126,18 @@ function dirtyAtCrash(
   return isOfCrash && isReadable ? dirtyBytes(dump) : null;
 }
 
-const legsOf = ({ images, definition }: Evidence): string[] =>
-  (images.length > 0 ? images : (definition?.legs ?? [])).map(formatPlace);
+/** A leg's label knows its index. Without one, only a full list of legs tells it, by its order. */
+function legsOf({ images, definition }: Evidence): Report['legs'] {
+  const own = definition?.legs.map(formatPlace) ?? [];
+  if (images.length === 0) return own.map((place, index) => ({ index, place }));
+  const isFull = images.length >= Math.max(own.length, 2);
+  return images.map((image, position) => {
+    const place = formatPlace(image);
+    const known = image.label ? image.label.legs.indexOf(image.label.leg) : own.indexOf(place);
+    if (known >= 0) return { index: known, place };
+    return { index: isFull ? position : null, place };
+  });
+}
 
 const doubtfulBytes = (status: NonNullable<Evidence['status']>): ByteRanges =>
   joinRanges([

@@ -7,6 +7,7 @@ import { listOwners, type Owner } from '../../schema/owner.ts';
 import { describeOneCopy, OUTCOMES, REASONS } from '../output/format-account.ts';
 import type { Report } from './build-report.ts';
 import { block, code, prose } from './markdown.ts';
+import { describeLegFaults, formatPresent } from './present-state.ts';
 
 /** The evidence has the whole lists. */
 export const NAMES_MAX = 20;
@@ -18,28 +19,29 @@ export function hasIncident({ incidents, source, log, doubtful }: Report): boole
 
 /** Paragraphs of Markdown. */
 export function formatConclusion(report: Report): string[] {
-  const { log, mirror } = report;
-  const now = mirror?.status ? [`**Now.** ${prose(mirror.status.verdict)}`] : [];
+  const { log } = report;
+  const now = formatPresent(report);
   const fault =
     log === null || log.verification.findings.every(({ severity }) => severity !== 'critical')
       ? []
       : ['**The log or a leg has a critical fault.** The findings below have the details.'];
   if (!hasIncident(report)) {
+    if (describeLegFaults(report).length > 0) return [...now, ...fault];
     const nothing =
       report.source === 'log'
         ? 'The log has no dirty region, so no write was in flight. The legs were not compared.'
         : 'No crash, lost leg or damage is recorded.';
-    return [nothing, ...fault, ...now];
+    return [...now, nothing, ...fault];
   }
   const account = report.incidents.at(-1) ?? null;
   return [
+    ...now,
     `**When.** ${account === null ? whenWithoutRecords(report) : when(account)}`,
     ...fault,
     ...filesAtRisk(report, account),
     ...differences(report, account),
     `**Which version was kept.** ${keptVersion(report, account)}`,
     ...toVerify(report, account),
-    ...now,
   ];
 }
 
@@ -97,19 +99,19 @@ function filesAtRisk(
   const dirty = `Dirty in the log: ${formatRegions(log?.dirtyRegions ?? 0)} (${formatBytes(bytes)}).`;
   if (owners === null) return [`${title} ${dirty} To name the files there, give a leg.`];
   const caveat = notes.length > 0 ? ' The list may be incomplete; see the notes.' : '';
-  const files = describeCount(owners, isUnresolved);
+  const files = describeCount(owners, isUnresolved, notes.length > 0);
   return [`${title} ${dirty} ${files}${caveat}`, ...shortList(owners)];
 }
 
-function describeCount(owners: readonly Owner[], isUnresolved: boolean): string {
+function describeCount(owners: readonly Owner[], isUnresolved: boolean, hasNotes: boolean): string {
   if (owners.every(({ kind }) => kind === 'unknown')) return 'The files there are not known.';
   const count = filesIn(owners).length;
-  if (count === 0 && owners.some(({ kind }) => kind === 'unknown'))
-    return 'The files there could not be named.';
+  const isPartial = owners.some(({ kind }) => kind === 'unknown');
+  if (count === 0 && (isPartial || hasNotes)) return 'The files there could not be named.';
   if (count === 0)
     return 'No file was found there. A write that the file system had not committed appears as free space.';
   const files = count === 1 ? '1 file has' : `${formatCount(count)} files have`;
-  return `${files} data there${isUnresolved ? '' : ' today'}. Dirty does not mean damaged.`;
+  return `${isPartial ? 'At least ' : ''}${files} data there${isUnresolved ? '' : ' today'}. Dirty does not mean damaged.`;
 }
 
 const hasCrash = (account: Account | null): boolean =>
@@ -142,19 +144,32 @@ function differences(report: Report, account: Account | null): string[] {
       'Not compared: that needs the log, and two up-to-date legs that are not in use.',
     );
   }
-  if (sentences.length === 0)
-    sentences.push(
-      wasEqual(account) ? 'Nowhere: the resync found them equal.' : 'No difference is recorded.',
-    );
+  if (differing === null) sentences.unshift(...describeLegFaults(report));
+  if (!isUnresolved) sentences.push(describeCompared(report, account, sentences.length > 0));
+  if (sentences.length === 0) sentences.push('No region was dirty, so nothing was compared.');
   const title = '**Where the legs differ.**';
   return [`${title} ${sentences.join(' ')}`, ...shortList(ownersOfDifferences(report, account))];
 }
 
+/** What the records say was compared. They prove nothing about the rest of the mirror. */
+function describeCompared(
+  { mirror, subject }: Report,
+  account: Account | null,
+  hasFindings: boolean,
+): string {
+  const check = code(`mirrorctl check ${subject}`);
+  if (mirror === null || account === null || !wasCompared(account))
+    return `${hasFindings ? '' : 'No difference is recorded. '}This report did not compare the legs; ${check} does.`;
+  const bytes = account.markedBytes ?? 0;
+  const result = account.differences.length === 0 ? ', and found no difference' : '';
+  const rest = bytes < mirror.sizeBytes ? ` It did not read the rest; ${check} does.` : '';
+  return `The resync compared the dirty regions, ${formatBytes(bytes)} of ${formatBytes(mirror.sizeBytes)}${result}.${rest}`;
+}
+
 /** A second crash, or the loss of a leg, may have hidden a difference. */
-function wasEqual(account: Account | null): boolean {
-  if (account === null || account.endedAt === null) return false;
-  const { causes, comparedLegs } = account;
-  return causes.length === 1 && causes[0]?.kind === 'crash' && (comparedLegs ?? 0) >= 2;
+function wasCompared({ causes, comparedLegs, markedBytes, endedAt }: Account): boolean {
+  const isOneCrash = causes.length === 1 && causes[0]?.kind === 'crash';
+  return isOneCrash && endedAt !== null && Boolean(markedBytes) && (comparedLegs ?? 0) >= 2;
 }
 
 function keptVersion({ isUnresolved, log, source }: Report, account: Account | null): string {
@@ -168,7 +183,12 @@ function keptVersion({ isUnresolved, log, source }: Report, account: Account | n
   const sentences = [...new Set([...kept, ...saved])];
   if (isUnresolved && log !== null) {
     const kernel = source === 'log' ? ` On resume, Linux ${prose(log.kernelOnResume)}.` : '';
-    sentences.push(`None yet. The next activation ${prose(log.mirrorctlOnResume)}.${kernel}`);
+    // Only the mirror itself has the checksums that the forecast needs.
+    const choice =
+      source === 'mirror' ? '' : ' Checksums, or a majority of the legs, can overrule the primary.';
+    sentences.push(
+      `None yet. The next activation ${prose(log.mirrorctlOnResume)}.${choice}${kernel}`,
+    );
   }
   return sentences.join(' ') || 'No choice between versions is recorded.';
 }

@@ -44,7 +44,10 @@ const section = (title: string, lines: readonly string[]): string[] =>
 
 function mirrorLines({ mirror, legs }: Report): string[] {
   const { status = null, settings = {} } = mirror ?? {};
-  const rows: (readonly [string, string])[] = legs.map((leg, index) => [`leg ${index}`, leg]);
+  const rows: (readonly [string, string])[] = legs.map(({ index, place }) => [
+    index === null ? 'a leg' : `leg ${index}`,
+    place,
+  ]);
   if (mirror !== null) {
     const regions = `regions of ${formatBytes(mirror.regionSizeBytes)}`;
     rows.unshift(['size', `${formatBytes(mirror.sizeBytes)}, ${regions}, ${mirror.logType} log`]);
@@ -96,4 +99,4 @@ function longList(named: NamedBytes | null): string[] {
 }
 
 const eventLines = ({ events }: Report): string[] =>
-  events.map(({ at, kind, event, text }) => `${at}  ${kind.padEnd(7)}  ${text || event}`);
+  events.map(({ at, kind, text }) => `${at}  ${kind.padEnd(7)}  ${text}`);

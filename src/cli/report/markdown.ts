@@ -23,9 +23,14 @@ export function code(text: string): string {
   return `${fence}${gap}${plain(text)}${gap}${fence}`;
 }
 
-/** For our own sentences, which only sometimes contain a path. */
+const PLAIN_WORD = /^(?:[a-z\d’-]*|[\d.,]+%?)$/i;
+
+/** For our own sentences. Only a word that Markdown might interpret, such as a path, becomes code. */
 export const prose = (text: string): string =>
-  /^[a-z\d ,.;:’-]*$/i.test(text) ? text : code(text);
+  text.replaceAll(/[^ ]+/g, (word) => {
+    const [, before, core = '', after] = /^(\(?)(.*?)([),.;:]{0,2})$/s.exec(word) ?? [];
+    return PLAIN_WORD.test(core) ? word : `${before}${code(core)}${after}`;
+  });
 
 export function block(lines: readonly string[]): string {
   const text = lines.map(plain).join('\n');

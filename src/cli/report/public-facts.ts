@@ -3,7 +3,9 @@
  * one by one, and no record is copied as a whole.
  */
 
+import { type ByteRanges, bytesIn } from '../../core/byte-ranges.ts';
 import { tryOrNull } from '../../core/errors.ts';
+import { formatBytes } from '../../core/sizes.ts';
 import { isOfAccounts } from '../../schema/account-causes.ts';
 import type { EngineEvent, EventName } from '../../schema/event.ts';
 import type { LegStatus, MirrorStatus } from '../../schema/status/mirror-status.ts';
@@ -25,21 +27,28 @@ export interface PublicFacts {
 interface PublicStatus extends Pick<MirrorStatus, 'active' | 'health' | 'activity' | 'problems'> {
   readonly verdict: string;
   readonly backend: string | null;
-  readonly legs: readonly Pick<LegStatus, (typeof LEG_KEYS)[number]>[];
+  readonly legs: readonly PublicLeg[];
 }
+
+type PublicLeg = Pick<LegStatus, (typeof LEG_KEYS)[number]> & { readonly corruptBytes: number };
 
 const LEG_KEYS = [
   'path',
   'state',
   'primary',
   'outOfSyncRegions',
+  'unconfirmedRegions',
   'readErrors',
   'writeErrors',
   'flushErrors',
   'checksumErrors',
 ] as const;
 
-export function describeMirror({ mirror, definition, status }: Evidence): PublicFacts | null {
+/** `differing`: what the report's own comparison has found. */
+export function describeMirror(
+  { mirror, definition, status }: Evidence,
+  differing: ByteRanges = [],
+): PublicFacts | null {
   if (mirror === null || definition === null) return null;
   const pairs = tryOrNull(() => readStoredSettings(mirror.paths, definition)) ?? [];
   const isPlain = (key: string, value: string): boolean =>
@@ -56,19 +65,27 @@ export function describeMirror({ mirror, definition, status }: Evidence): Public
       health: status.health,
       activity: status.activity,
       problems: status.problems,
-      verdict: status.verdict.text,
+      verdict: describeVerdict(status, bytesIn(differing)),
       backend: status.io?.backend ?? null,
-      legs: status.legs.map(
-        (leg) =>
-          Object.fromEntries(LEG_KEYS.map((key) => [key, leg[key]])) as PublicStatus['legs'][0],
-      ),
+      legs: status.legs.map((leg) => {
+        const facts = Object.fromEntries(LEG_KEYS.map((key) => [key, leg[key]]));
+        return { ...facts, corruptBytes: bytesIn(leg.damagedRanges) } as PublicLeg;
+      }),
     },
   };
+}
+
+/** The status has not read the legs, so a difference between them overrules its "safe". */
+function describeVerdict({ verdict }: MirrorStatus, differingBytes: number): string {
+  if (differingBytes === 0 || verdict.safety !== 'safe') return verdict.text;
+  const finding = `The legs differ in ${formatBytes(differingBytes)}, which may have only one good copy.`;
+  return verdict.headline === '' ? finding : `${verdict.headline}. ${finding}`;
 }
 
 /** Besides those of incidents. The texts of others may quote a setting, a command or its output. */
 const WITH_TEXT: readonly EventName[] = [
   'in-sync',
+  'check-started',
   'check-finished',
   'blocks-unverified',
   'blocks-interrupted',
@@ -81,8 +98,18 @@ export function publicEvents(
 ): Pick<EngineEvent, 'at' | 'kind' | 'event' | 'text'>[] {
   return events.slice(-EVENTS_MAX).map((one) => {
     const isPublic = isOfAccounts(one) || WITH_TEXT.includes(one.event);
-    return { at: one.at, kind: one.kind, event: one.event, text: isPublic ? one.text : '' };
+    return {
+      at: one.at,
+      kind: one.kind,
+      event: one.event,
+      text: isPublic ? one.text : summarize(one),
+    };
   });
+}
+
+function summarize({ event, fields: { health } }: EngineEvent): string {
+  if (event === 'health-changed' && typeof health === 'string') return `alert: health is ${health}`;
+  return `${event.replaceAll('-', ' ')} (details left out)`;
 }
 
 /** Cuts the user and the key files out of each URI. File names stay as they are. */

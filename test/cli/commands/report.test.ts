@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { expect, test } from 'vitest';
-import { block, code } from '../../../src/cli/report/markdown.ts';
+import { block, code, prose } from '../../../src/cli/report/markdown.ts';
 import { appendEvent } from '../../../src/state-dir/event-file.ts';
 import { Bench } from '../run-command.ts';
 
@@ -102,6 +102,31 @@ test.each([[[]], [['--json']]])('a report %j leaves out secrets', async (flags) 
   const { out } = await bench.run('report', ...flags);
   expect(out).toContain('leg nbds://host/b: offline');
   expect(out).not.toContain('CANARY');
+});
+
+test('only the words that Markdown might interpret become code', () => {
+  expect(prose('copies 1.5 MiB (3 regions) from /a_b.img: [x](y) @z')).toBe(
+    'copies 1.5 MiB (3 regions) from `/a_b.img`: `[x](y`) `@z`',
+  );
+});
+
+test('a leg that is given has its index in the mirror, or none', async () => {
+  const bench = await crashedBench();
+  expect((await bench.run('report', 'm0', 'b.img')).out).toMatch(/^leg 1 +\S+b\.img$/m);
+  fs.writeFileSync(bench.at('c.img'), fs.readFileSync(bench.at('b.img')));
+  expect((await reportOf(bench, 'm0', 'c.img')).legs).toEqual([
+    { index: null, place: bench.at('c.img') },
+  ]);
+});
+
+test('an event whose text is left out is still put into words', async () => {
+  const bench = await crashedBench();
+  const [at, fields] = ['2026-01-01T00:00:00.000Z', { health: 'degraded' }];
+  for (const event of ['health-changed', 'hook-failed'] as const)
+    appendEvent(bench.paths, 'm0', { number: 1, at, kind: 'bad', event, text: 'secret', fields });
+  expect((await bench.run('report')).out).toMatch(
+    /health is degraded\n.*hook failed \(details left out\)/,
+  );
 });
 
 test('no name ends its code span or block, or reverses the line', () => {
