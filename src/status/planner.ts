@@ -7,6 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type Advice, type CommandWords, formatStep, type Step, step } from '../core/advice.ts';
 import { attempt, isEtcdAway, type MirrorError } from '../core/errors.ts';
 import {
+  ANY_LEG,
   commandOf,
   commandsToAllowWrites,
   commandTo,
@@ -25,7 +26,8 @@ type Ruling =
   | { readonly answer: 'blocked'; readonly error: MirrorError }
   | { readonly answer: 'no' };
 
-function allows(view: MirrorView, operation: Operation): Ruling {
+function allows(view: MirrorView, wanted: Operation): Ruling {
+  const operation = withOnlySource(view, wanted);
   const { verb, mirror } = operation;
   const yes = (...first: CommandWords[]): Ruling => ({
     answer: 'yes',
@@ -41,6 +43,14 @@ function allows(view: MirrorView, operation: Operation): Ruling {
   if (verb !== 'check' || !operation.repair || view.check === 'none') return yes();
   const isStuck = view.check === 'stuck';
   return yes(isStuck ? commandTo.check(mirror, { stop: true }) : commandTo.wait(mirror, 'idle'));
+}
+
+/** No repair can copy from a stale leg. So if all legs but the primary are stale, the owner has no choice. */
+function withOnlySource({ definition, syncState }: MirrorView, operation: Operation): Operation {
+  if (syncState === null || !isDeepStrictEqual(operation.from, ANY_LEG)) return operation;
+  const { primary, inSync, current = inSync } = syncState;
+  const hasChoice = current.some((leg) => leg !== primary);
+  return hasChoice ? operation : { ...operation, from: wordForLeg(definition.legs, primary) };
 }
 
 const writes = ({ verb, repair, unverified }: Operation): boolean =>

@@ -85,6 +85,12 @@ test('each step of the advice is run, and a refusal of any of them is reported',
   );
 });
 
+test('a repair is not offered from a leg that is stale', async () => {
+  const history =
+    'local; corrupt a 6k+512; kill-daemon; boot; unplug b; corrupt a 19968+512; commit 512+2560; plug b; kill-daemon; try 1';
+  expect((await judge(machine, history.split('; '))).kind).toBeNull();
+});
+
 test('a history prints the same each time, whatever has run before', async () => {
   const transcriptOf = async (history: string): Promise<string[]> => {
     const transcript: string[] = [];
