@@ -8,6 +8,7 @@ import type { LegStatus } from '../schema/status/mirror-status.ts';
 export const GONE = 'LEG is gone';
 export const AWAY = 'LEG is away';
 const UNUSABLE = 'LEG cannot be used';
+const SHRUNK = 'LEG has shrunk';
 const OFFLINE = 'LEG is offline';
 
 // biome-ignore format: the columns are aligned
@@ -21,12 +22,12 @@ export const LEG_FAULTS = {
   gone:         { state: 'missing', headline: GONE },
   returned:     { state: 'missing', headline: 'LEG is back, but not in use' },
   exchanged:    { state: 'missing', headline: 'LEG was exchanged' },
-  shortened:    { state: 'missing', headline: 'LEG has shrunk' },
+  shortened:    { state: 'missing', headline: SHRUNK },
   diverged:     { state: 'missing', headline: 'LEG has another version of the data' },
   foreign:      { state: 'missing', headline: UNUSABLE },
   unreachable:  { state: 'missing', headline: UNUSABLE },
   locked:       { state: 'missing', headline: UNUSABLE },
-  'too-small':  { state: 'missing', headline: UNUSABLE },
+  'too-small':  { state: 'missing', headline: SHRUNK },
   'too-old':    { state: 'missing', headline: UNUSABLE },
   unusable:     { state: 'missing', headline: UNUSABLE },
   stalled:      { state: 'alive',   headline: 'LEG does not respond' },

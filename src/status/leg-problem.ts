@@ -252,12 +252,10 @@ function missingProblem(place: LegPlace, fault: LegFault | null, facts: LegFacts
     const action = [...dead.action.slice(0, 1), step('if the disk works again: ', clear)];
     return { ...dead, cause, action };
   }
-  const action = [
-    stepToTakeBack(place, kind, facts),
-    ...orReplace(place),
-    ...actionIfMoved(mirror),
-  ];
-  return problemOf(kind, cause, action);
+  const ways = [stepToTakeBack(place, kind, facts), ...orReplace(place)];
+  // A disk that has shrunk rarely gets its size back.
+  const action = kind === 'too-small' ? ways.toReversed() : ways;
+  return problemOf(kind, cause, [...action, ...actionIfMoved(mirror)]);
 }
 
 function stepToTakeBack(

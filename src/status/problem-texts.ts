@@ -365,12 +365,17 @@ function restoreOrReplace(seen: InactiveObservation, place: LegPlace, leg: numbe
     const rescue = step('to copy what it can still read: ', commandTo.activate(mirror));
     return [...actionForDeadDisk(place), ...(isOnlyCopy ? [rescue] : [])];
   }
+  const replace = step('to replace it: ', commandToReplace(place));
+  // A device that is gone may only be unplugged.
+  const isLost = code === 'too-small' || (code === 'gone' && !path.startsWith('/dev/'));
+  if (isLost && seen.plan.ok && !place.isIrreplaceable && !seen.needed?.legs.includes(leg))
+    return [replace, step(`restore ${quoted(path)} instead, if you can`), ...actionIfMoved(mirror)];
   // The mirror waits for the leg, so say what there is to restore.
   const restore =
     seen.needed?.legs.includes(leg) && code === 'unreachable'
       ? step(`check the server of ${quoted(path)}, and the network`)
       : step(`restore ${quoted(path)}`);
-  return [restore, step('to replace it: ', commandToReplace(place)), ...actionIfMoved(mirror)];
+  return [restore, replace, ...actionIfMoved(mirror)];
 }
 
 /** Null: no remote leg is known to have lost its connection. */
@@ -524,17 +529,17 @@ export function recoveryAttention(seen: ActiveObservation): ProblemText | null {
     return { status, action, headline: 'Recovery is paused', step: 'resume the recovery' };
   }
   const leaving = legs.findIndex(({ stage }) => stage === 'leaving');
+  // A replacement may itself have been replaced.
+  const successor = legs.findIndex(({ stage }, leg) => leg > leaving && stage !== 'leaving');
   const replacement =
-    leaving < 0
-      ? ''
-      : `leg ${legs[leaving]?.path} is being replaced by ${legs[leaving + 1]?.path}; `;
+    leaving < 0 ? '' : `leg ${legs[leaving]?.path} is being replaced by ${legs[successor]?.path}; `;
   const behind = seen.engine.online.filter(
     (leg) => !seen.engine.inSync.includes(leg) && legs[leg]?.stage !== 'leaving',
   );
   const isLeavingAway = leaving >= 0 && !seen.engine.online.includes(leaving as LegIndex);
   const isInDoubt = countUncompared(seen.check) > 0 || gradedIn(seen, 'unverified').length > 0;
   if (isLeavingAway && behind.length === 0 && isInDoubt) return null;
-  const ofOneLeg = leaving >= 0 && behind[0] === leaving + 1 ? 'LEG is being rebuilt' : undefined;
+  const ofOneLeg = leaving >= 0 && behind[0] === successor ? 'LEG is being rebuilt' : undefined;
   return {
     status: `${replacement}${outOfSync}, recovery is running`,
     action: [],

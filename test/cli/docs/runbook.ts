@@ -71,7 +71,7 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
       'For a dead disk, run `mirrorctl leg replace m0 LEG NEW`. One that is away [returns by itself](changing.md#a-cable-was-loose) when it is plugged in. Otherwise remove the cause, such as a stopped leg server or [a mount](legs.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
   },
   'leg-unusable': {
-    says: ['LEG was changed from outside'],
+    says: ['LEG has shrunk', 'LEG was changed from outside'],
     remedy:
       'Put the leg back, or run `mirrorctl leg replace m0 LEG NEW`. `mirrorctl leg clear m0 LEG` brings back an offline leg, and overwrites a changed one.',
   },

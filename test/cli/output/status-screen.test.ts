@@ -85,8 +85,8 @@ describe.each(ALL)('%s, %s', (state, id) => {
 test('a lost leg is named once above the steps and the table', () => {
   expect(render(statusOf('inactive', ['leg-unusable'], { shouldBeActive: false }))).toEqual([
     'm  DEGRADED, not active  b.img is gone. All data is safe on a.img and c.img.',
-    'Next: 1. restore b.img',
-    '      2. to replace it: mirrorctl leg replace m b.img NEW',
+    'Next: 1. to replace it: mirrorctl leg replace m b.img NEW',
+    '      2. restore b.img instead, if you can',
     '      3. if it has another name or address: mirrorctl leg clear m PLACE',
     '      4. to go on with the other 2 legs: mirrorctl leg remove m b.img',
     '',

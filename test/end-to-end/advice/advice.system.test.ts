@@ -278,8 +278,8 @@ test('a path with spaces, quotes and `; ` stays one word of one step', async () 
   await mirror.do(...remove).then(stop);
   fs.rmSync(leg);
   expect(await advised('leg-unusable')).toEqual([
-    null,
     ['leg', 'replace', 'm', '1', ''],
+    null,
     ['leg', 'clear', 'm', ''],
   ]);
   await activate('--read-only');
