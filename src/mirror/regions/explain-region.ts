@@ -417,9 +417,15 @@ function formatRegionCheck(
   // The report has details of only some mismatches.
   if (isDiffering(report, region)) return 'the legs differ';
   if (report.state === 'outdated') return 'not checked since a leg was copied completely';
-  if (region < report.first || region >= report.end) return 'not part of the last check';
-  if (region >= report.next) return 'not reached by the last check';
+  if (region < report.first || region >= report.next) return formatUnreached(report, region);
   return formatNoFinding(report, status);
+}
+
+function formatUnreached({ state, first, end, completedAt }: CheckReport, region: number): string {
+  const check = `the ${state === 'running' || state === 'paused' ? state : 'last'} check`;
+  const text = region < first || region >= end ? `not part of ${check}` : `not reached by ${check}`;
+  if (completedAt === undefined) return text;
+  return `last full check ${toTheSecond(completedAt)}; ${text}`;
 }
 
 /** For a region that the check has reached, and that its report does not name. */

@@ -226,8 +226,14 @@ test('why reports a pending log write and the result of the last check', async (
   expect((await found('9')).because.join()).toContain('read only from /data/a.img');
   expect((await found('9')).check).toBe('2026-01-01T00:00:00Z: 512 bytes differed at byte 36864');
   expect((await found('10')).check).toBe('2026-01-01T00:00:00Z: no differences');
-  expect((await found('30')).check).toBe('not reached by the last check');
-  expect((await found('4')).check).toBe('not part of the last check');
+  expect((await found('30')).check).toBe('not reached by the paused check');
+  expect((await found('4')).check).toBe('not part of the paused check');
+
+  const completedAt = '2025-12-01T00:00:00.000Z';
+  const again = await benchWithEngine(facts, {}, { ...check, state: 'running', completedAt });
+  expect((await again.json('why', 'm0', '30')).document.check).toBe(
+    'last full check 2025-12-01T00:00:00Z; not reached by the running check',
+  );
 
   const partial = { ...check, tally: { ...EMPTY_TALLY, compared: 13, skipped: 2 } };
   const other = await benchWithEngine(facts, {}, partial);
