@@ -201,6 +201,13 @@ export const checkStatus = object({
 });
 export type CheckStatus = ValueOf<typeof checkStatus>;
 
+/** Regions are examined in parallel, so many may be done while `nextRegion` waits for a slow one. */
+export function countChecked(check: CheckStatus): number {
+  const { firstRegion, nextRegion, endRegion, comparedRegions, skippedRegions } = check;
+  const done = Math.max(nextRegion - firstRegion, comparedRegions + skippedRegions);
+  return Math.min(done, endRegion - firstRegion);
+}
+
 interface CheckProgress {
   readonly bytesPerSecond: number | null;
   readonly etaSeconds: number | null;

@@ -48,3 +48,9 @@ test.each([
   for (const one of [status.verdict.step, ...commands]) expect(text.split(one)).toHaveLength(2);
   expect(text).not.toContain('acknowledge');
 });
+
+test('after a crash, the command that starts the daemon is the next step, once', () => {
+  const lines = formatStatus({ ...buildStatus(observe('inactive', 'copy-planned')), ...HERE });
+  const starts = lines.filter((line) => line.includes('mirrorctl activate'));
+  expect(starts).toEqual(['Next: mirrorctl activate m --detach']);
+});

@@ -17,7 +17,7 @@ import type {
   CheckStatus,
   CheckTally,
 } from '../../schema/check-report.ts';
-import { countMismatches, unrepairedIn } from '../../schema/check-report.ts';
+import { countChecked, countMismatches, unrepairedIn } from '../../schema/check-report.ts';
 import { formatOneLeg } from '../../schema/definition.ts';
 import { shortLegNames, typedName } from '../../schema/leg-names.ts';
 import type { DamageGroup } from '../../status/damage-problem.ts';
@@ -61,7 +61,7 @@ export function describeDamage(
  * the legs still differ.
  */
 export function formatCheckStatus(check: CheckStatus, mismatched: number | null): string {
-  const { state, updatedAt, firstRegion, nextRegion, endRegion, bytesPerSecond } = check;
+  const { state, updatedAt, firstRegion, endRegion, bytesPerSecond } = check;
   const { comparedRegions, skippedRegions, differentRegions, unreadableRegions } = check;
   const tally = {
     compared: comparedRegions,
@@ -77,7 +77,7 @@ export function formatCheckStatus(check: CheckStatus, mismatched: number | null)
   const skipped = skippedRegions === 0 ? '' : `, ${formatRegions(skippedRegions)} not compared`;
   const when = localTimeOf(updatedAt);
   if (state === 'finished') return `finished ${when}, ${result}${skipped}`;
-  const share = formatShare(nextRegion - firstRegion, endRegion - firstRegion);
+  const share = formatShare(countChecked(check), endRegion - firstRegion);
   if (state === 'paused' && check.scheduled)
     return `waits for check-hours at ${share}, ${result} so far`;
   if (check.waitsFor !== undefined)

@@ -27,6 +27,7 @@ import {
 } from '../../core/sizes.ts';
 import type { Listed } from '../../mirror/mirror.ts';
 import { formatBackupFailure } from '../../schema/backup-record.ts';
+import { countChecked } from '../../schema/check-report.ts';
 import { formatOneLeg, formatPlace } from '../../schema/definition.ts';
 import { formatDisk } from '../../schema/health-record.ts';
 import { shortNameOf } from '../../schema/leg-names.ts';
@@ -74,11 +75,17 @@ import { tableLines } from './text-layout.ts';
 
 const LABEL_WIDTH = 'recovery'.length;
 
+/** The recovery of a read-only mirror counts as paused, but cannot be resumed. */
+export const showsRecovery = ({ recovery, readOnly }: MirrorStatus): boolean =>
+  recovery.active || (recovery.paused && !readOnly);
+
+/** The next check is the one that follows corruption. */
+export const awaitsAutomaticCheck = ({ active, activity, checkSchedule }: MirrorStatus): boolean =>
+  active && activity !== 'checking' && checkSchedule?.corruptionFoundAt !== undefined;
+
 function progressLines(status: ObservedStatus): string[] {
   return [
-    ...(status.recovery.active || status.recovery.paused
-      ? [labelled('recovery', formatRecovery(status))]
-      : []),
+    ...(showsRecovery(status) ? [labelled('recovery', formatRecovery(status))] : []),
     ...(status.trimRegions ? [labelled('trim', formatTrim(status.trimRegions, status))] : []),
     ...(status.check === null
       ? []
@@ -172,14 +179,14 @@ export function formatListed(listed: Listed): string[] {
   ];
 }
 
-/** The first step, and the others. The command that starts a missing daemon has a line of its own. */
+/** The first step, and the others. Unless it is the first, the start of a missing daemon has a line of its own. */
 function splitSteps(status: ObservedStatus): { readonly next: string; readonly later: string } {
   const { verdict, advice, waiting, legs } = status;
   const start = startCommandOf(status);
   const all = [...advice, ...(waiting?.advice ?? [])];
   const later = all.filter((one) => one.text !== start && firstStep([one], legs) !== verdict.step);
   return {
-    next: verdict.step === start ? '' : verdict.step,
+    next: verdict.step || (start ?? ''),
     later: [...new Set(later.map(({ text }) => text))].join('; '),
   };
 }
@@ -226,7 +233,8 @@ function deadDaemonLines(status: ObservedStatus): string[] {
   const start = startCommandOf(status);
   const cause = status.shouldBeActive ? 'has died or not started' : 'was stopped';
   const state = status.attached === null ? cause : 'is not running, so the device waits';
-  return [labelled('daemon', start === null ? state : `${state}; to start it: ${start}`)];
+  const isLater = start !== null && start !== splitSteps(status).next;
+  return [labelled('daemon', isLater ? `${state}; to start it: ${start}` : state)];
 }
 
 function oldDaemonLines(status: ObservedStatus): string[] {
@@ -307,7 +315,10 @@ function formatSchedule(
   if (everySeconds === null) return `${last}; not scheduled`;
   const due = dueAt === null ? '' : `, due ${localTimeOf(dueAt)}`;
   const within = hours === undefined ? '' : ` within ${hours}`;
-  return `${last}; every ${formatPeriod(everySeconds)}${within}${due}`;
+  const regular = `every ${formatPeriod(everySeconds)}${within}`;
+  return dueAt !== null && awaitsAutomaticCheck(status)
+    ? `${last}; an automatic check is due ${localTimeOf(dueAt)}, then ${regular}`
+    : `${last}; ${regular}${due}`;
 }
 
 function formatHook({ event, command, runningSeconds, failure }: HookStatus): string {
@@ -491,9 +502,9 @@ function mdstatRecovery({ recovery, sizeBytes, regionSizeBytes, activity }: Mirr
 
 function mdstatCheck({ activity, check, sizeBytes, regionSizeBytes }: MirrorStatus): string[] {
   if (activity !== 'checking' || check === null) return [];
-  const { firstRegion, nextRegion, endRegion, bytesPerSecond, etaSeconds } = check;
+  const { firstRegion, endRegion, bytesPerSecond, etaSeconds } = check;
   const total = Math.min((endRegion - firstRegion) * regionSizeBytes, sizeBytes);
-  const done = Math.min((nextRegion - firstRegion) * regionSizeBytes, total);
+  const done = Math.min(countChecked(check) * regionSizeBytes, total);
   return [mdstatBar('check', done / total, done, total, bytesPerSecond, etaSeconds)];
 }
 

@@ -57,10 +57,12 @@ import { unknownVerdict } from '../../status/verdict/verdict-words.ts';
 import { fitLine } from './fit-line.ts';
 import { formatCheckStatus } from './format-check.ts';
 import {
+  awaitsAutomaticCheck,
   findOutlook,
   formatRecovery,
   formatRole,
   formatTrim,
+  showsRecovery,
   startCommandOf,
 } from './format-status.ts';
 import { forReader, type Paint, type Tone } from './terminal-text.ts';
@@ -354,7 +356,7 @@ function pastIncidents({ incidents, legs }: ObservedStatus): ObservedStatus['inc
 
 /** What runs or has happened. */
 function newsOf(status: ObservedStatus): string[] {
-  const { recovery, check, trimRegions, takeover, risks, verdict, hooks } = status;
+  const { check, trimRegions, takeover, risks, verdict, hooks } = status;
   const incidents = pastIncidents(status);
   const latest = incidents.at(-1);
   const count = incidents.length === 1 ? 'incident' : `${incidents.length} incidents, the last`;
@@ -364,9 +366,7 @@ function newsOf(status: ObservedStatus): string[] {
   const old = findOldDaemon(status);
   const texts = [
     old !== null && `${old.status}; ${formatAdvice(old.action)}`,
-    // The recovery of a read-only mirror counts as paused, but cannot be resumed.
-    (recovery.active || (recovery.paused && !status.readOnly)) &&
-      `recovery: ${formatRecovery(status)}`,
+    showsRecovery(status) && `recovery: ${formatRecovery(status)}`,
     check !== null && check.state !== 'finished' && `check: ${formatCheckStatus(check, null)}`,
     takeover !== null && formatTakeover(takeover),
     ...risks.filter((risk) => risk !== shownRisk).map(({ text }) => `risk: ${text}`),
@@ -401,12 +401,14 @@ function factsOf(status: ObservedStatus, now: Date): string[] {
 }
 
 function formatNextCheck(status: ObservedStatus, now: Date): string | null {
-  const { everySeconds = null, dueAt = null } = status.checkSchedule ?? {};
+  const { everySeconds = null, dueAt = null, hours } = status.checkSchedule ?? {};
   if (isUnknown(status, 'checkSchedule.everySeconds') || status.activity === 'checking')
     return null;
   if (everySeconds === null) return 'checks off';
   if (dueAt === null) return null;
   const seconds = (Date.parse(dueAt) - now.getTime()) / 1000;
+  if (awaitsAutomaticCheck(status) && seconds > 0 && seconds < 60 && hours === undefined)
+    return 'an automatic check is about to start';
   // A period is rounded down, so one of 30 days would begin with 29.
   return seconds < 1
     ? 'a check is due'

@@ -2,7 +2,7 @@
 
 import { Text } from 'ink';
 import { formatCount } from '../../core/sizes.ts';
-import type { CheckStatus } from '../../schema/check-report.ts';
+import { type CheckStatus, countChecked } from '../../schema/check-report.ts';
 import { formatEta, formatPercent, formatRate, formatRegionBytes } from '../format-values.ts';
 import { textColour } from '../ink-colours.ts';
 import { checkedShare } from '../watch/recovery-estimate.ts';
@@ -13,7 +13,7 @@ export function CheckPanel({ dashboard, status, width }: PanelProps) {
   if (check === null) return null;
   const share = checkedShare(check);
   const percent = ` ${formatPercent(share).padStart(6)}`;
-  const left = ` ${formatRegionBytes(check.endRegion - check.nextRegion, status)} to go`;
+  const left = ` ${formatRegionBytes(check.endRegion - check.firstRegion - countChecked(check), status)} to go`;
   const isRunning = check.state === 'running' && check.waitsFor === undefined;
   const eta = check.etaSeconds === null ? '' : `, ${formatEta(check.etaSeconds)} left`;
   const findings = describeFindings(check);

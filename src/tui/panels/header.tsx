@@ -108,13 +108,16 @@ interface ProgressProps {
 
 /** A bar, and as many of the values as fit beside it. */
 function Progress({ dashboard, status, snapshot, width }: ProgressProps) {
-  const check = status.activity === 'checking' ? shownCheck(status) : null;
+  const check = shownCheck(status);
   const share = check === null ? doneShare(status.recovery) : checkedShare(check);
   // A bar would reassure beside a problem that recovery does not solve.
   if (check === null && ((share === 1 && status.health !== 'ok') || waitsForLeg(status)))
     return <Text>{`  ${formatClientLatency(snapshot)}`}</Text>;
-  const speed = describeSpeed(check ?? (status.activity === 'recovering' ? status.recovery : null));
-  const done = formatPercent(share) + (share === 1 && check === null ? ' in sync' : '');
+  const isPaused = check?.state === 'paused';
+  const job = check ?? (status.activity === 'recovering' ? status.recovery : null);
+  const speed = describeSpeed(isPaused ? null : job);
+  const inSync = share === 1 && check === null ? ' in sync' : '';
+  const done = formatPercent(share) + (isPaused ? ' checked, paused' : inSync);
   const [text = ''] = [speed, speed.slice(1), []]
     .map((shown) => ['', done, ...shown, formatClientLatency(snapshot)])
     .map((values) => values.join('  '))

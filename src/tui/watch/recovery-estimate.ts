@@ -1,5 +1,5 @@
 /** The progress of a resync or a check. Its speed and the time left are those that the daemon reports. */
-import type { CheckStatus } from '../../schema/check-report.ts';
+import { type CheckStatus, countChecked } from '../../schema/check-report.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 
 /** The share of the regions that recovery has done, from 0 to 1; null: unknown. */
@@ -15,8 +15,8 @@ export function shownCheck({ check, activity, active }: MirrorStatus): CheckStat
   return active && isUnfinished && !isResyncing ? check : null;
 }
 
-export const checkedShare = ({ firstRegion, nextRegion, endRegion }: CheckStatus): number =>
-  (nextRegion - firstRegion) / Math.max(1, endRegion - firstRegion);
+export const checkedShare = (check: CheckStatus): number =>
+  countChecked(check) / Math.max(1, check.endRegion - check.firstRegion);
 
 /** Recovery can do nothing until a leg works again or is replaced, so there is no progress to show. */
 export function waitsForLeg({ recoverableRegions, legs }: MirrorStatus): boolean {

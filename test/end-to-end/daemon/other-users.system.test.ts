@@ -198,14 +198,15 @@ testUnless(noMounts)(
     const said = await onNewMachine(`
     mkdir -p /etc/systemd/system/multi-user.target.wants
     ln -s /absent /etc/systemd/system/multi-user.target.wants/mirrorctl@m0.service
-    say mirrorctl status --check | grep -E 'daemon:|exit'
+    say mirrorctl status --check | grep -E 'Next:|daemon:|exit'
     say mirrorctl recovery pause m0
     mirrorctl deactivate m0 2>/dev/null
     say mirrorctl status --check | tail -n 1
     mirrorctl remove m0 2>&1 >/dev/null
     NOTIFY_SOCKET=/absent say mirrorctl activate m0 | tail -n 1`);
     expect(said.split('\n')).toEqual([
-      expect.stringMatching(/not started; to start it: systemctl start mirrorctl@m0$/),
+      expect.stringMatching(/Next: systemctl start mirrorctl@m0$/),
+      expect.stringMatching(/daemon: has died or not started$/),
       'exit 1',
       expect.stringMatching(/is not active .*: systemctl start mirrorctl@m0$/),
       'exit 69',

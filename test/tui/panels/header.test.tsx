@@ -183,3 +183,13 @@ test('a mirror that may be active on another machine is not offered an activatio
 test('the header has no full bar beside a problem', () => {
   expect(headerOf({ status: { health: 'degraded' } })).toMatch(/DEGRADED {2}latency/);
 });
+
+test('the header shows how far a paused check has come', () => {
+  const check = { state: 'paused', firstRegion: 0, nextRegion: 31, endRegion: 100 };
+  const counts = { comparedRegions: 31, skippedRegions: 0 };
+  const dashboard = dashboardIn({ status: { check: { ...check, ...counts } } });
+  dashboard.resize(80, 24);
+  expect(textOf(<Header dashboard={dashboard} />)).toMatch(
+    /=+-+ {2}31\.0 % checked, paused {2}lat/,
+  );
+});

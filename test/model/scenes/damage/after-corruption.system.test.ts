@@ -45,6 +45,22 @@ describe('a read finds a corrupt block', () => {
     expect(waitMs).toBe(24 * 3_600_000);
   });
 
+  test('status announces the automatic check', async () => {
+    const { mirror } = await corruptMirror();
+    await poll(async () => (await mirror.run('status', 'm')).stdout).toMatch(
+      /an automatic check is due .*, then every 30 days/,
+    );
+  });
+
+  test('a read-only mirror shows no paused recovery', async () => {
+    const { mirror } = await corruptMirror();
+    await mirror.do('deactivate', 'm', '--yes');
+    await mirror.do('activate', 'm', '--read-only', '--detach');
+    const { stdout } = await mirror.run('status', 'm');
+    expect(stdout).toContain('access: read-only');
+    expect(stdout).not.toContain('paused');
+  });
+
   test('with check-every=off, status advises the check instead', async () => {
     const { mirror } = await corruptMirror('check-every=off');
     await pass(20_000);
