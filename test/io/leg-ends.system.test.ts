@@ -52,18 +52,21 @@ testUnless(noLoopDevices)('a loop device is too short if its file is', async () 
   expect([ends.isShort(LEG), fs.statSync(file).size]).toEqual([false, 2 * OFFSET + SIZE]);
 });
 
-testUnless(noLoopDevices)('a loop device that has shrunk is not lengthened through its file', async () => {
-  const file = scratchFile(directory, 'd.img', OFFSET + SIZE, 1);
-  const loop = attachLoop(file);
-  const ends = endsOf(openLeg(loop));
-  fs.truncateSync(file, SIZE);
-  execFileSync('losetup', ['--set-capacity', loop]);
-  expect(await lengthen(ends)).toMatchObject({ code: 'EOF' });
-  fs.truncateSync(file, OFFSET + SIZE);
-  expect(ends.isShort(LEG)).toBe(true);
-  execFileSync('losetup', ['--set-capacity', loop]);
-  expect(await lengthen(ends)).toBeNull();
-});
+testUnless(noLoopDevices)(
+  'a loop device that has shrunk is not lengthened through its file',
+  async () => {
+    const file = scratchFile(directory, 'd.img', OFFSET + SIZE, 1);
+    const loop = attachLoop(file);
+    const ends = endsOf(openLeg(loop));
+    fs.truncateSync(file, SIZE);
+    execFileSync('losetup', ['--set-capacity', loop]);
+    expect(await lengthen(ends)).toMatchObject({ code: 'EOF' });
+    fs.truncateSync(file, OFFSET + SIZE);
+    expect(ends.isShort(LEG)).toBe(true);
+    execFileSync('losetup', ['--set-capacity', loop]);
+    expect(await lengthen(ends)).toBeNull();
+  },
+);
 
 test('the size of a file on a remote file system is only checked regularly', async () => {
   const file = scratchFile(directory, 'c.img', OFFSET + SIZE, 1);

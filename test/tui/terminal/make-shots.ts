@@ -144,7 +144,13 @@ const AFTER_DAMAGE: Session = {
   args: ['tui', 'photos'],
   columns: 130,
   rows: 40,
-  shots: [{ name: 'damaged', keys: 'n', wanted: /healed \d[\s\S]*damaged: [\s\S]*files: +(?!searching)\w/ }],
+  shots: [
+    {
+      name: 'damaged',
+      keys: 'n',
+      wanted: /healed \d[\s\S]*damaged: [\s\S]*files: +(?!searching)\w/,
+    },
+  ],
 };
 
 const CHECKING: Session = {
