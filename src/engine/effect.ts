@@ -45,7 +45,7 @@ export interface PersistentState {
   readonly foreign?: StoredForeignBytes | undefined;
   /** See `Trust.isIncomplete`. */
   readonly isIncomplete?: true | undefined;
-  readonly outdatedBefore?: number | undefined;
+  readonly isOutdated?: true | undefined;
   /** See `Journal.isVoid`. */
   readonly isJournalVoid?: true | undefined;
 }

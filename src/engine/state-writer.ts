@@ -221,7 +221,6 @@ function isEqual(one: PersistentState, other: PersistentState | null): boolean {
     one.hints === other.hints &&
     one.foreign === other.foreign &&
     one.isIncomplete === other.isIncomplete &&
-    one.outdatedBefore === other.outdatedBefore &&
     one.isJournalVoid === other.isJournalVoid &&
     one.differsInFreeSpace === other.differsInFreeSpace
   );

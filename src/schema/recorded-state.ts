@@ -144,8 +144,8 @@ export interface StateFile extends Lineage {
   readonly hints?: ByteRanges | undefined;
   /** The journal of the checksums may lack flushed writes to those bytes. */
   readonly isIncomplete?: boolean | undefined;
-  /** The legs are known to have been written there without the journal, before this position of it. */
-  readonly outdatedBefore?: number | undefined;
+  /** The legs are known to have been written there without the journal. */
+  readonly isOutdated?: boolean | undefined;
   /** The journal may lack writes to the marked regions in these bytes, also in closed zones. Absent: none. */
   readonly unjournaled?: ByteRanges | undefined;
   /** The size before a resize, until an activation has nothing to copy. No vote chooses the bytes beyond it. */

@@ -57,7 +57,7 @@ const keys = object<StateFile>(
     lost: optional(byteRanges),
     hints: optional(byteRanges),
     isIncomplete: optional(flag),
-    outdatedBefore: optional(count),
+    isOutdated: optional(flag),
     unjournaled: optional(byteRanges),
     grownFrom: optional(count),
     differsInFreeSpace: optional(flag),

@@ -60,7 +60,6 @@ export function createNextEngine(
       ? withNote(NO_DAMAGE, 'unexplained', load.records?.[leg]?.unexplained ?? [])
       : damageWithin(trust.damage.of(old), geometry.sizeBytes),
   );
-  const isResized = geometry.sizeBytes !== before.state.geometry.sizeBytes;
   const knowledge: Knowledge = {
     geometry,
     log,
@@ -76,8 +75,7 @@ export function createNextEngine(
     differsInFreeSpace: trust.differsInFreeSpace,
     foreignBytes: trust.foreignBytes,
     isIncomplete: trust.isIncomplete,
-    // A resize gives the records of the journal other positions.
-    outdatedBefore: trust.outdatedBefore && (isResized ? 0 : trust.outdatedBefore),
+    isOutdated: trust.isOutdated,
     addedFrom: Math.min(trust.addedFrom, before.state.geometry.sizeBytes),
     hasUnreportedLoss: members.hasUnreportedLoss,
   };

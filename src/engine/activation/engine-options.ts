@@ -159,7 +159,7 @@ export function optionsOfActivation(
       start.differsInFreeSpace === true && (!crash?.isLast || doubt !== undefined),
     foreignBytes: resumeForeignBytes(start, geometry, doubt),
     isIncomplete: doubt?.isIncomplete === true,
-    outdatedBefore: doubt?.outdatedBefore,
+    isOutdated: doubt?.isOutdated,
     addedFrom: findAdded(start),
     // The state file names no region for a vote once too many legs were absent (`Trust.stored`).
     absentLegs: NO_LEGS,

@@ -302,7 +302,7 @@ export function applyState(stateFile: StateFile, state: PersistentState): StateF
     ...optional,
     foreign: state.foreign && { ranges: state.foreign.ranges },
     isIncomplete: state.isIncomplete,
-    outdatedBefore: state.outdatedBefore,
+    isOutdated: state.isOutdated,
     unjournaled: state.isJournalVoid && [{ offset: 0, length: stateFile.sizeBytes }],
   };
 }

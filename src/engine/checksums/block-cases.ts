@@ -18,14 +18,15 @@ import { type Histories, olderCandidates } from './journal/block-history.ts';
 import { type BlockCase, NEWEST, NO_CANDIDATE, type Version } from './pick-version.ts';
 
 export interface Evidence
-  extends Pick<BlockCase, 'isIncomplete' | 'named' | 'primary' | 'inSync' | 'voters'> {
+  extends Pick<
+    BlockCase,
+    'isIncomplete' | 'isOutdated' | 'named' | 'primary' | 'inSync' | 'voters'
+  > {
   readonly range: ByteRange;
   readonly blockBytes: number;
   /** Null: the mirror has no checksums. */
   readonly expected: Sums | null;
   readonly histories: Histories;
-  /** See `Doubt.outdatedBefore`. */
-  readonly outdatedBefore?: number | undefined;
   readonly survey: LegSurvey;
   /** The legs of the survey that count. */
   readonly legs: LegMask;
@@ -83,8 +84,7 @@ function describeBlock(
   const expected = evidence.expected?.[index] ?? UNKNOWN_SUM;
   const isUndecided = overlaps(evidence.undecided, place);
   const hasSum = expected !== UNKNOWN_SUM;
-  const history = evidence.histories.get(place.offset);
-  const older = isUndecided ? olderCandidates(history) : [];
+  const older = isUndecided ? olderCandidates(evidence.histories.get(place.offset)) : [];
   const ageOf = (sum: Sum): number => {
     const age = [expected, ...older].findIndex((one) => one === sum || one === UNKNOWN_SUM);
     return age < 0 || !hasSum ? NO_CANDIDATE : age;
@@ -92,7 +92,7 @@ function describeBlock(
   const own: SurveyedBlock = {
     ...{ ...block, expected, hasSum, isUndecided, isIncomplete, named, primary, inSync, voters },
     versions: found.map((version) => ({ ...version, age: ageOf(version.sum) })),
-    isOutdated: (history?.position ?? -1) < (evidence.outdatedBefore ?? -1),
+    isOutdated: evidence.isOutdated,
     upToDate: isUndecided && hasSum ? union(current, evidence.witnesses) : current,
     corrupt: damage.wrongIn(place),
     suspect: damage.doubtedIn(place),

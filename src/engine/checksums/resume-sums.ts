@@ -53,11 +53,8 @@ export interface Doubt {
   readonly undecided: ByteRanges;
   /** The journal may lack flushed writes there. */
   readonly isIncomplete: boolean;
-  /**
-   * It is also known that the legs were written without it, so a failed checksum is no sign of corruption. That
-   * does not hold for a block with a record from this position of the journal on.
-   */
-  readonly outdatedBefore?: number | undefined;
+  /** It is also known that the legs were written without it, so a failed checksum is no sign of corruption. */
+  readonly isOutdated?: boolean | undefined;
 }
 
 export const NO_DOUBT: Doubt = { undecided: NO_BYTES, isIncomplete: false };
@@ -100,14 +97,11 @@ export function resumeSums(
   const age = findAge(stored, facts, plan);
   if (age !== null && found.every((leg) => leg?.isEmpty)) return 'the legs are empty';
   const { table, doubt } = replayCrash(stored, facts, plan);
-  const resized = resizeSums(table, definition.sizeBytes);
-  // A resize gives the records other positions, so each of them now counts as a client's write.
-  const kept = resized === table || !doubt.outdatedBefore ? doubt : { ...doubt, outdatedBefore: 0 };
-  if (age === null) return { table: resized, doubt: kept };
+  if (age === null) return { table: resizeSums(table, definition.sizeBytes), doubt };
   const undecided = joinRanges([...doubt.undecided, ...(age.ranges ?? wholeOf(definition))]);
-  const outdatedBefore = age.isOutdated ? resized.content.ring.end : kept.outdatedBefore;
-  const wider = { undecided, isIncomplete: true, outdatedBefore };
-  return adoptTable(resized, definition.sizeBytes, wider, age.reason);
+  const isOutdated = age.isOutdated || doubt.isOutdated;
+  const wider = { undecided, isIncomplete: true, isOutdated };
+  return adoptTable(table, definition.sizeBytes, wider, age.reason);
 }
 
 /** For a table that may be older than the data. */
@@ -136,20 +130,9 @@ function replayCrash(stored: StoredSums, facts: FoundFacts, plan: SumsPlan): Res
   if (undecided.length === 0) return { table, doubt: NO_DOUBT };
   const isIncomplete =
     table.isDamaged || unjournaled.length > 0 || stateFile?.isIncomplete === true;
-  const outdatedBefore = keepOutdated(stateFile, table, unjournaled);
-  return { table, doubt: { undecided, isIncomplete, outdatedBefore } };
-}
-
-/** After a checkpoint or a loss of records, the journal no longer shows what a crashed session has written. */
-function keepOutdated(
-  stateFile: StateFile | null,
-  table: StoredTable,
-  unjournaled: ByteRanges,
-): number | undefined {
-  const position = stateFile?.outdatedBefore;
-  if (position === undefined || table.isDamaged) return undefined;
-  const hasAllRecords = unjournaled.length === 0 && table.content.ring.start <= position;
-  return hasAllRecords || !stateFile?.open ? position : undefined;
+  // The crashed session has written blocks with checksums, and their corruption must not pass without a grade.
+  const isOutdated = stateFile?.isOutdated && !stateFile.open;
+  return { table, doubt: { undecided, isIncomplete, isOutdated } };
 }
 
 /** Null: the table is current. */
@@ -203,8 +186,8 @@ function wasVoid({ stateFile, found }: Pick<PlanInput, 'stateFile' | 'found'>): 
 export function withDoubt(stateFile: StateFile, doubt: Doubt | undefined): StateFile {
   if (doubt === undefined || doubt.undecided.length === 0) return stateFile;
   const isIncomplete = doubt.isIncomplete || undefined;
-  const { outdatedBefore } = doubt;
-  return { ...stateFile, hints: coarser(doubt.undecided), isIncomplete, outdatedBefore };
+  const isOutdated = doubt.isOutdated || undefined;
+  return { ...stateFile, hints: coarser(doubt.undecided), isIncomplete, isOutdated };
 }
 
 export const resizeSums = (table: StoredTable, sizeBytes: number): StoredTable =>

@@ -214,7 +214,7 @@ export class VerifyPath {
       witnesses: damage.crashWitnesses,
       undecided: trust.unsettled.undecidedIn(region),
       isIncomplete: trust.isIncomplete,
-      outdatedBefore: trust.outdatedBefore,
+      isOutdated: trust.isOutdated,
       voters: trust.voters(region),
       primary: state.legs.primary,
       // A leg that cannot be read says nothing about the others.

@@ -82,7 +82,7 @@ export interface TrustStart {
   readonly foreignBytes?: ForeignBytes | undefined;
   /** See `Trust.isIncomplete`. */
   readonly isIncomplete: boolean;
-  readonly outdatedBefore?: number | undefined;
+  readonly isOutdated?: boolean | undefined;
   /** A resize has added the bytes from here on, and no crash has followed. What legs have there is no version. */
   readonly addedFrom: number;
 }
@@ -126,7 +126,7 @@ export class Trust {
   #votesBelow: number;
   #differsInFreeSpace: boolean;
   #isIncomplete: boolean;
-  readonly #outdatedBefore: number | undefined;
+  readonly #wasOutdated: boolean;
   /** See `listUndecided`. */
   #listed: ByteRanges;
   #doubts = 0;
@@ -141,7 +141,7 @@ export class Trust {
     this.#map = syncMap;
     this.#damage = new KnownDamage(syncMap.allLegs, start.damage, conditions.blockBytes);
     this.#isIncomplete = start.isIncomplete && !start.unsettled.isEmpty;
-    this.#outdatedBefore = start.outdatedBefore;
+    this.#wasOutdated = start.isOutdated === true;
     this.#listed = start.unsettled.ranges;
     this.#mismatches = new Mismatches(start.differing, syncMap);
     this.#unsettled = start.unsettled;
@@ -208,9 +208,9 @@ export class Trust {
     return this.#isIncomplete;
   }
 
-  /** See `Doubt.outdatedBefore`. */
-  get outdatedBefore(): number | undefined {
-    return this.#isIncomplete ? this.#outdatedBefore : undefined;
+  /** See `Doubt.isOutdated`. */
+  get isOutdated(): boolean {
+    return this.#isIncomplete && this.#wasOutdated;
   }
 
   /** The undecided bytes for the state file. They include those whose decision is not flushed yet. */
@@ -259,7 +259,7 @@ export class Trust {
     const damage = this.#damage.records;
     const journal = {
       isIncomplete: this.#isIncomplete || undefined,
-      outdatedBefore: this.outdatedBefore,
+      isOutdated: this.isOutdated || undefined,
     };
     const [missing, foreign] = [this.staleLegs, this.foreignBytes.list.stored];
     return { missing, damage, intact, hints, differsInFreeSpace, foreign, ...journal };

@@ -70,12 +70,12 @@ export function chooseCopy(
       : { undecided: whole, isIncomplete: true };
   // Images that were only copied have new times, too, but their checksums decide.
   const rescued = areAllWritten ? written.filter((leg) => failing(leg, table).length > 0) : written;
-  const outdatedBefore = isLatest(copy) && rescued.length === current.length ? 0 : undefined;
+  const isOutdated = isLatest(copy) && rescued.length === current.length;
   return {
     ...copied,
     copy,
     isLatest: isLatest(copy),
-    doubt: { ...doubt, outdatedBefore },
+    doubt: { ...doubt, isOutdated },
     rescued,
   };
 }

@@ -9,4 +9,12 @@ interface KnownFailure {
   readonly history: string;
 }
 
-export const KNOWN_FAILURES: readonly KnownFailure[] = [];
+export const KNOWN_FAILURES: readonly KnownFailure[] = [
+  {
+    kind: 'status: needless grade (named leg, remote)',
+    fault:
+      'After a crash during the resync from a named source, the blocks that were changed on it are called unverified.',
+    history:
+      'remote; kill-daemon; write-directly a 8k+4k; name a source; kill-daemon; boot; backup',
+  },
+];

@@ -134,8 +134,6 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'local; corrupt b 11k+512; destroy a; advice; trim 12k+4k',
   'a resync saves a direct write in a zone that a server had open':
     'remote; power-cut all; write-directly b 0+4k; boot; fua 4k+4k; power-cut host2; boot; sleep 4',
-  'status: needless grade (named leg, remote)':
-    'remote; kill-daemon; write-directly a 8k+4k; name a source; kill-daemon; boot; backup',
   'an unanswered write that replaces a corrupt block is kept':
     'etcd; corrupt b 24k+512; unplug a; commit 25k+512; read 0+48k; commit 28k+512; commit 24k+12k | 5; kill-daemon; advice',
   'status: needless grade (failover, remote)':

@@ -11,8 +11,6 @@ export interface BlockHistory {
   readonly earlier: Sum[];
   /** So many of the last ones are still candidates: no flush has covered a newer write. */
   candidates: number;
-  /** The place of its newest record in the journal. */
-  position: number;
 }
 
 /** By the offset of the block. Blocks without a record are left out. */
@@ -49,8 +47,7 @@ function addHistories(
     for (let block = record.first; block < record.first + record.count; block += 1) {
       const offset = page * layout.pageBytes + block * layout.blockBytes;
       if (offset < range.offset || offset >= endOf(range)) continue;
-      const history = histories.get(offset) ?? { earlier: [], candidates: 0, position: 0 };
-      history.position = record.position;
+      const history = histories.get(offset) ?? { earlier: [], candidates: 0 };
       history.earlier.push(sums[block] as Sum);
       history.candidates = isUnflushed ? history.candidates + 1 : 0;
       histories.set(offset, history);

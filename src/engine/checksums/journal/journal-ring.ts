@@ -125,11 +125,6 @@ export class JournalRing {
     return this.#lastSector;
   }
 
-  /** Checkpoints have removed the records before this position. */
-  get start(): number {
-    return this.tail * SECTOR_WORDS;
-  }
-
   /** The position after the last record. */
   get end(): number {
     return this.#lastSector * SECTOR_WORDS + (this.#lastWords[HEADER.used] as number);
