@@ -59,6 +59,11 @@ function isConfirmed({ kind, leg, ranges, identity }: LossItem, confirmed: Loss)
   const same = confirmed.filter(
     (one) => one.kind === kind && one.leg === leg && one.identity === identity,
   );
+  // An owner who overwrites the leg, and knows that these bytes may be bad, has given up its version of them.
+  const isGivenUp =
+    kind === 'last-copy' && confirmed.some((one) => one.kind === 'content' && one.leg === leg);
+  if (isGivenUp && ranges.length > 0)
+    same.push(...confirmed.filter((one) => one.kind === 'record'));
   const covered = joinRanges(same.flatMap((one) => one.ranges));
   return same.length > 0 && withoutBytes(ranges, covered).length === 0;
 }

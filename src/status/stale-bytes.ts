@@ -11,14 +11,3 @@ export function staleBytesOn(
   const hadData = wasComplete || store.formerCopies?.includes(leg);
   return hadData ? (engine.staleBytes[leg] ?? NO_BYTES) : NO_BYTES;
 }
-
-/**
- * The unreadable bytes that a new leg has probably never got. A shared log cannot be sure: it counts a
- * region that was copied, and later left dirty, as one that the leg lacks.
- */
-export function unlikelyBytesOn(
-  { engine, store }: Pick<ActiveObservation, 'engine' | 'store'>,
-  leg: number,
-): ByteRanges {
-  return store.unfilled?.includes(leg) ? (engine.staleBytes[leg] ?? NO_BYTES) : NO_BYTES;
-}
