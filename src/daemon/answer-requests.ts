@@ -2,7 +2,7 @@
 
 import { hostname } from 'node:os';
 import { command, confirm, step } from '../core/advice.ts';
-import { type ByteRanges, commonBytes, joinRanges } from '../core/byte-ranges.ts';
+import { type ByteRanges, commonBytes } from '../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
 import { commandsToAllowWrites } from '../core/operation.ts';
 import { byteCount } from '../core/units.ts';
@@ -20,7 +20,7 @@ import { knowingOnly } from '../status/admit.ts';
 import { refuseAcceptance } from '../status/bytes-problem.ts';
 import { dependsOnDeletedLegs } from '../status/deleted-legs.ts';
 import { lossOfClients } from '../status/format-peers.ts';
-import { staleBytesOn, unlikelyBytesOn } from '../status/stale-bytes.ts';
+import { staleBytesOn } from '../status/stale-bytes.ts';
 import type { ActiveStore } from './active-store.ts';
 import { answerSettings } from './apply-settings.ts';
 import { describeDeactivationLoss } from './attach/attached-use.ts';
@@ -286,9 +286,7 @@ export class RequestHandler {
     const engine = await this.#worker.run({ command: 'snapshot' });
     const place = { path: request.leg.path, offsetBytes: byteCount(request.leg.offsetBytes) };
     const leg = findLegIndex(this.#activeStore.table.definition, place);
-    const seen = { engine, store };
-    const offered = joinRanges([...staleBytesOn(seen, leg), ...unlikelyBytesOn(seen, leg)]);
-    const ranges = commonBytes(offered, request.ranges);
+    const ranges = commonBytes(staleBytesOn({ engine, store }, leg), request.ranges);
     if (!request.dryRun)
       await this.#worker.run({
         command: 'decideBytes',

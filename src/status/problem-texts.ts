@@ -13,7 +13,7 @@ import {
   step,
 } from '../core/advice.ts';
 import { commonBytes, joinRanges, overlaps, withoutBytes } from '../core/byte-ranges.ts';
-import { ANY_LEG, commandOf, commandTo, operationsIn, restartWith } from '../core/operation.ts';
+import { ANY_LEG, commandTo, operationsIn, restartWith } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import { formatAmount, formatBytes, formatCount, formatRegions } from '../core/sizes.ts';
 import { type LegIndex, legIndex } from '../core/units.ts';
@@ -74,7 +74,7 @@ import type {
 } from './observation.ts';
 import { countDone, findDisconnectedLeg, findLatePlaces } from './observe-active.ts';
 import { awaitsFullCheck } from './safety.ts';
-import { staleBytesOn, unlikelyBytesOn } from './stale-bytes.ts';
+import { staleBytesOn } from './stale-bytes.ts';
 import { stepToStartAlone } from './start-alone.ts';
 import type { ProblemText } from './verdict/verdict-words.ts';
 
@@ -173,25 +173,13 @@ export function unreadableAttention(seen: ActiveObservation): Attention {
     ([leg]) => staleBytesOn(seen, leg).length > 0,
   );
   toAsk.push(...stale.map(([leg]) => actionToTakeStale(definition.name, leg)));
-  const actions = [actionForUnreadable(definition, unreadable, toAsk, actionsWithNewLegs(seen))];
+  const actions = [actionForUnreadable(definition, unreadable, toAsk)];
   if (isDamaged || healingStopped) actions.push(adviseOnDamage(damage)?.action ?? []);
   const ways = new Map(actions.flat().map((way) => [formatStep(way), way]));
   const unasked = formatFailing(failing.map(({ path }) => path));
   const behind = formatStale(stale.map(([, { path }]) => path));
   const status = formatUnreadable(unreadable, offline, cause) + unasked + behind + stopped;
   return { status, action: [...ways.values()] };
-}
-
-function actionsWithNewLegs(seen: ActiveObservation): Advice {
-  const { name: mirror, legs } = seen.definition;
-  return legs.flatMap(({ path }, leg) => {
-    if (unlikelyBytesOn(seen, leg).length === 0) return [];
-    const sentence = `only if they were copied to the new leg ${quoted(path)} before they went bad: `;
-    return step(
-      sentence,
-      commandOf({ verb: 'recovery skip', mirror, from: wordForLeg(legs, leg) }),
-    );
-  });
 }
 
 const actionWhenMended = (place: LegPlace): Step =>

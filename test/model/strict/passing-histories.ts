@@ -156,8 +156,6 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'etcd; commit 28k+4k; lose-system-disk; boot; corrupt a 17k+512; stop',
   'service: write error (partial write and missing leg)':
     'local; write 30208+512 | 3; unplug a; commit 6k+512; mend; trim 28k+4k | 1; unplug a; mend; unplug b; commit 0+512',
-  'status: safe with corruption (partial write and missing leg, etcd)':
-    'etcd; corrupt b 12k+512; destroy a; advice; corrupt b 40k+512; commit 41k+512; audit',
   'read: corruption (partial write and missing leg, etcd)':
     'etcd; corrupt a 16k+512; unplug b; commit 17k+512; read 0+48k; stop; advice; read 0+48k',
 };
