@@ -1,5 +1,6 @@
 /** Words the start of a report: when, which files, where the legs differ, what was kept, and what to verify. */
 
+import { quoted } from '../../core/printable.ts';
 import { formatBytes, formatCount, formatRegions, toTheSecond } from '../../core/sizes.ts';
 import { isSound } from '../../forensics/log/log-verify.ts';
 import type { Account, Cause } from '../../schema/account.ts';
@@ -157,7 +158,7 @@ function describeCompared(
   account: Account | null,
   hasFindings: boolean,
 ): string {
-  const check = code(`mirrorctl check ${subject}`);
+  const check = code(`mirrorctl check ${quoted(subject)}`);
   if (mirror === null || account === null || !wasCompared(account))
     return `${hasFindings ? '' : 'No difference is recorded. '}This report did not compare the legs; ${check} does.`;
   const bytes = account.markedBytes ?? 0;
