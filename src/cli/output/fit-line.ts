@@ -28,7 +28,7 @@ const PROGRAMS = [
   ...['blockdev', 'losetup', 'sfdisk', 'growpart', 'wipefs', 'mdadm', 'dmsetup', 'ddrescue'],
   ...['lvchange', 'lvconvert'],
   ...['btrfs', 'e2fsck', 'resize2fs', 'ntfsresize', 'ntfsfix', 'pvresize', 'fsfreeze', 'fstrim'],
-  ...['mkfs\\.\\w+', 'qemu-img', 'nbdcopy', 'nbdinfo', 'scp', 'sed', 'ewfmount'],
+  ...['mkfs\\.\\w+', 'qemu-img', 'nbdcopy', 'nbdinfo', 'scp', 'sed', 'ewfmount', 'mkdir'],
 ].join('|');
 
 /** After these words, mirrorctl is the subject of a sentence: "mirrorctl keeps", "mirrorctl cannot". */
