@@ -14,6 +14,8 @@ export interface MirrorView {
   readonly isReadOnly: boolean;
   /** Good data exists only in deleted files, which the daemon keeps open. */
   readonly mustStayActive: boolean;
+  /** The legs differ, and only the owner can say which one is right. */
+  readonly hasMismatch: boolean;
   /** Null: unknown, because an earlier command of the same step has changed it. */
   readonly syncState: LegSyncState | null;
   /** A check that keeps another from starting. `stuck`: waiting for an idle mirror would not outlast it. */
@@ -34,6 +36,7 @@ export function viewOf(seen: Observation): MirrorView {
     isActive,
     isReadOnly: seen.readOnly,
     mustStayActive: isActive && dependsOnDeletedLegs(seen.engine, seen.targets),
+    hasMismatch: (seen.mismatchedRegions ?? 0) > 0,
     syncState: syncStateOf(seen),
     check: isActive ? checkOf(seen) : 'none',
     awaitsLeg: !isActive && findAwaitedLeg(seen) !== undefined,
@@ -47,6 +50,7 @@ export const awaitingLeg = (definition: MirrorDefinition): MirrorView => ({
   isActive: false,
   isReadOnly: definition.readOnly,
   mustStayActive: false,
+  hasMismatch: false,
   syncState: null,
   check: 'none',
   awaitsLeg: true,

@@ -45,9 +45,14 @@ function allows(view: MirrorView, wanted: Operation): Ruling {
   return yes(isStuck ? commandTo.check(mirror, { stop: true }) : commandTo.wait(mirror, 'idle'));
 }
 
-/** No repair can copy from a stale leg. So if all legs but the primary are stale, the owner has no choice. */
-function withOnlySource({ definition, syncState }: MirrorView, operation: Operation): Operation {
-  if (syncState === null || !isDeepStrictEqual(operation.from, ANY_LEG)) return operation;
+/**
+ * No repair can copy from a stale leg. So if all legs but the primary are stale, the owner has no choice. In a
+ * mismatch the primary is not named, because the other leg may be the right one once it is in sync.
+ */
+function withOnlySource(view: MirrorView, operation: Operation): Operation {
+  const { definition, syncState, hasMismatch } = view;
+  if (syncState === null || hasMismatch || !isDeepStrictEqual(operation.from, ANY_LEG))
+    return operation;
   const { primary, inSync, current = inSync } = syncState;
   const hasChoice = current.some((leg) => leg !== primary);
   return hasChoice ? operation : { ...operation, from: wordForLeg(definition.legs, primary) };
