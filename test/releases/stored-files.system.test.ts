@@ -69,7 +69,7 @@ for (const release of sampleSince('1c6773b')) {
       const mirror = openInProcess(release, 'recording');
       await mirror.do('tui', '--replay', 'recording.jsonl', '--export', 'screen.txt');
       const screen = read(mirror, 'screen.txt').toString();
-      expect(screen).toMatch(/a\.img +failing.*★ b\.img +alive/s);
+      expect(screen).toMatch(/a\.img +failing.*★ \S*b\.img +alive/s);
       // Since 0.6.0, the recorded status says that the leg does not work, so the regions wait for it.
       expect(screen).toMatch(/one copy 6 .* (out of sync|leg failing) 2 /);
       expect(screen).toMatch(/2 regions\)? to copy/);
