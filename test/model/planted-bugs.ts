@@ -171,7 +171,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   },
   'the advised --from covers all regions, and does not look first': {
     patches: [
-      { text: / --regions \$\{regions\}`;\n(?=\treturn \[\.\.\.first)/, by: '`;\n' },
+      { text: /\bregions(?=\s*\}\);\s*return \[\.\.\.first)/, by: '' },
       { text: 'hasOthers && onLook !== null && hasSums', by: 'false' },
     ],
     history: 'the advice for a block without a right leg keeps the other blocks',

@@ -219,6 +219,8 @@ export class Scene {
   async #dryRun(words: readonly string[]): Promise<Ran> {
     const writers = [WRITTEN_LATE, ...(this.isActive() ? [WRITTEN_BY_DAEMON] : [])];
     if (this.is('etcd')) writers.push(WRITTEN_FOR_ETCD);
+    // A server updates the copy of its checksums in the background, also for an inactive mirror.
+    if (this.is('remote legs')) writers.push(/\.img\.sums( changed)?$/);
     // To compare the legs, it locks them. A server records that as a new owner of its leg.
     const comparesLegs = words[0] === 'log' && words[1] === 'rebuild';
     for (let attempt = 1; ; attempt += 1) {
