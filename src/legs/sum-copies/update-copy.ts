@@ -117,7 +117,7 @@ async function begin(
   return new SumDirectory(content.layout, crc32);
 }
 
-/** The pages that may differ. A batch may be empty. */
+/** The pages that may differ, and must be read. The others are entered in `copied`. A batch may be empty. */
 function* findBatches(
   content: SumContent,
   copied: SumDirectory,
@@ -128,7 +128,7 @@ function* findBatches(
   const [count, perBlock] = [pageCountOf(layout), Math.ceil(COPY_BLOCK_BYTES / slotBytes)];
   let [runs, bytes, turnEnd]: [Run[], number, number] = [[], 0, PAGES_PER_TURN];
   for (let page = 0; page < count; page += 1) {
-    if (mayDiffer(content, copied, page, copiedEnd)) {
+    if (mayDiffer(content, copied, page, copiedEnd) && !enterUniform(content, copied, page)) {
       const first = page - (page % perBlock);
       const [last, end] = [runs.at(-1), Math.min(first + perBlock, count)];
       if (last?.end === first) last.end = end;
@@ -147,6 +147,15 @@ function mayDiffer(content: SumContent, copied: SumDirectory, page: number, end:
   const newest = content.ring.newestOf(page);
   if (newest === null) return entryOf(content.directory, page) !== entryOf(copied, page);
   return newest.position >= end || copied.knownIn(page) < content.knownIn(page);
+}
+
+/** A page of zeroes or of unknown checksums needs only its entry, and stays a hole. False for any other page. */
+function enterUniform(content: SumContent, copied: SumDirectory, page: number): boolean {
+  const sum = content.uniformSum(page);
+  if (sum === ZERO_SUM) copied.setBlank(page);
+  else if (sum !== UNKNOWN_SUM) return false;
+  else if (copied.knownIn(page) > 0) copied.setUnknown(page);
+  return true;
 }
 
 /** Differs if the checksums of the page do. */
