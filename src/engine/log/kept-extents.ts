@@ -12,16 +12,18 @@
  * nothing unless waiting for marks costs its clients noticeable time, nor while a crash would cost more than
  * time (`#extentsMax`).
  *
- * After a crash, a leg that was stale or offline is behind in all marked regions. While there is such a
- * leg, only regions are kept in which it is behind already. Their bits in a disk log are dirty anyway,
- * but a shared log needs a mark for each write there (region rule 1). That log stores marks as
- * lists, which are long for scattered regions, and are written again for each new one. So it keeps only
- * a few extents with many gaps.
+ * A disk log has one bit for all legs, so an extent is kept only where each leg is intact (intact-ranges.ts):
+ * during a rebuild, in the part that is already copied. A crash then undoes none of the rebuild.
+ *
+ * With a shared log, a leg that was stale or offline at a crash is behind in all marked regions. While there
+ * is such a leg, only regions are kept in which it is behind already, because that log needs a mark for each
+ * write there (region rule 1). It stores marks as lists, which are long for scattered regions, and are
+ * written again for each new one. So it keeps only a few extents with many gaps.
  *
  * A mark in a shared log keeps other nodes from copying or checking its region. So a node gives up the
  * extent in which another one claims a region, and those that follow (`giveWay`).
  */
-import { type ByteRanges, between, joinRanges } from '../../core/byte-ranges.ts';
+import { type ByteRange, type ByteRanges, between, joinRanges } from '../../core/byte-ranges.ts';
 import type { RegionIndex } from '../../core/units.ts';
 import { hasSeveral, type LegMask, NO_LEGS, union, without } from '../leg-mask.ts';
 import type { StateParts } from '../state-parts.ts';
@@ -67,7 +69,7 @@ export class KeptExtents {
   readonly #released: RegionIndex[] = [];
   /** For each extent that another node needs: when it last showed that. */
   readonly #wantedAt = new Map<number, number>();
-  /** The legs that were stale or offline when the extents were marked. */
+  /** The legs that were offline when the extents were marked; with a shared log, also the stale ones. */
   #keptWithout: LegMask = NO_LEGS;
   /** The writes of this window to an extent that had one before. */
   #returns = 0;
@@ -104,15 +106,14 @@ export class KeptExtents {
 
   /** Where the regions that are `clean` are marked. Beside a lagging leg, no kept region is in sync. */
   get keptRanges(): ByteRanges {
-    return this.#keptWithout === NO_LEGS ? this.#rangesOf([...this.#busyAt.keys()]) : [];
+    if (this.#keptWithout !== NO_LEGS) return [];
+    return joinRanges([...this.#busyAt.keys()].map((extent) => this.#rangeOf(extent)));
   }
 
-  #rangesOf(extents: readonly number[]): ByteRanges {
+  #rangeOf(extent: number): ByteRange {
     const { regionBytes, sizeBytes } = this.#state.geometry;
     const unit = this.#policy.extentRegions * regionBytes;
-    return joinRanges(
-      extents.map((at) => between(at * unit, Math.min((at + 1) * unit, sizeBytes))),
-    );
+    return between(extent * unit, Math.min((extent + 1) * unit, sizeBytes));
   }
 
   has(region: RegionIndex): boolean {
@@ -194,11 +195,14 @@ export class KeptExtents {
     this.#keptWithout = this.#laggingLegs();
   }
 
-  /** Releases the extents that are not busy, and others until at most `count` are left. */
+  /** Releases the extents that are not busy or not intact, and others until at most `count` are left. */
   releaseBeyond(count: number): void {
+    const { now, trust } = this.#state;
+    const hasStaleLeg = trust.staleLegs !== NO_LEGS;
     for (const [extent, busyAt] of this.#busyAt) {
-      const isBusy = this.#state.now - busyAt < this.#policy.keepMs;
-      if (this.#busyAt.size > count || !isBusy) this.#release(extent);
+      const isBusy = now - busyAt < this.#policy.keepMs;
+      const isLost = hasStaleLeg && !trust.isIntact(this.#rangeOf(extent));
+      if (this.#busyAt.size > count || !isBusy || isLost) this.#release(extent);
     }
     this.#clearReleased();
   }
@@ -239,6 +243,7 @@ export class KeptExtents {
   #mark(extent: number): boolean {
     const { log, trust } = this.#state;
     if (this.#wantedAt.has(extent) || this.#busyAt.size >= this.#extentsMax()) return false;
+    if (!trust.isIntact(this.#rangeOf(extent))) return false;
     const all = this.#regionsOf(extent);
     const regions = all.filter((region) => this.#mayKeep(region));
     const isGapped = regions.length < all.length * (1 - GAPS_SHARE);
@@ -257,8 +262,9 @@ export class KeptExtents {
   }
 
   #laggingLegs(): LegMask {
-    const { syncMap, trust } = this.#state;
-    return union(trust.staleLegs, without(syncMap.allLegs, syncMap.onlineLegs));
+    const { log, syncMap, trust } = this.#state;
+    const offline = without(syncMap.allLegs, syncMap.onlineLegs);
+    return log.traits.knowsMissedWrites ? union(trust.staleLegs, offline) : offline;
   }
 
   /** True if only the primary has the kept regions, so that a crash adds nothing to their recovery. */

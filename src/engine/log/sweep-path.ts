@@ -160,6 +160,7 @@ export class SweepPath {
     this.#isSweeping = true;
     const began = this.#state.now;
     const relist = this.#beginRelist();
+    this.#state.trust.beginSweep();
     const end = (isDurable: boolean): void => {
       const { now } = this.#state;
       this.#isSweeping = false;

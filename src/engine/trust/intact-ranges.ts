@@ -5,13 +5,19 @@
  *
  * The list must be durable before a write that the leg misses is acknowledged. So that the state file is
  * seldom written, the mirror is divided into at most `ZONES_MAX` *zones*, and a leg loses a whole zone at
- * once.
+ * once. It regains a zone when a resync has copied all of that zone, and the copies are flushed.
  */
 import type { ByteRange, ByteRanges } from '../../core/byte-ranges.ts';
-import { joinRanges, overlaps, withoutBytes } from '../../core/byte-ranges.ts';
+import {
+  commonBytes,
+  joinRanges,
+  overlaps,
+  withBytes,
+  withoutBytes,
+} from '../../core/byte-ranges.ts';
 import type { RegionGeometry, RegionRange } from '../../core/region-geometry.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
-import { type LegMask, legsOf } from '../leg-mask.ts';
+import { has, type LegMask, legsOf } from '../leg-mask.ts';
 import type { SyncMap } from './sync-map.ts';
 
 const ZONES_MAX = 256;
@@ -25,6 +31,8 @@ export class IntactRanges {
   readonly #zoneRegions: number;
   readonly #whole: ByteRanges;
   readonly #map: SyncMap;
+  /** The zones that a leg regains at the end of the sweep that is running. */
+  readonly #resynced = new Map<LegIndex, ByteRanges>();
   #ranges: readonly ByteRanges[];
 
   constructor(geometry: RegionGeometry, map: SyncMap) {
@@ -47,7 +55,7 @@ export class IntactRanges {
 
   /** `runs` is not read for a leg that is intact nowhere, as a new one is. */
   missAll(leg: LegIndex, runs: Iterable<RegionRange>): void {
-    if (this.#ranges[leg]?.length === 0) return;
+    if (this.#ranges[leg]?.length === 0 && !this.#resynced.has(leg)) return;
     const firsts = new Set<number>();
     const step = this.#zoneRegions;
     for (const { first, count } of runs) {
@@ -61,6 +69,36 @@ export class IntactRanges {
     this.missAll(leg, this.#map.behindRuns(leg));
   }
 
+  /** True if none of `legs` has missed a write in `range`. */
+  covers(range: ByteRange, legs: LegMask): boolean {
+    return legsOf(legs).every((leg) => withoutBytes([range], this.#rangesOf(leg)).length === 0);
+  }
+
+  /** Call it before a flush. It notes the lost zones in which `legs` are in sync again. */
+  noteResynced(legs: LegMask): void {
+    const [step, { regionCount }] = [this.#zoneRegions, this.#map];
+    this.#resynced.clear();
+    for (const leg of legsOf(legs)) {
+      const zones: ByteRange[] = [];
+      for (let first = 0; first < regionCount; first += step) {
+        const zone = this.#zoneOf(first);
+        if (overlaps(this.#rangesOf(leg), zone)) continue;
+        if (this.#map.isInSyncWithin(leg, first, Math.min(first + step, regionCount)))
+          zones.push(zone);
+      }
+      if (zones.length > 0) this.#resynced.set(leg, commonBytes(joinRanges(zones), this.#whole));
+    }
+  }
+
+  /** Call it after that flush, with the legs that it has reached. */
+  regain(legs: LegMask): void {
+    for (const [leg, zones] of this.#resynced) {
+      if (has(legs, leg) && zones.length > 0)
+        this.#ranges = this.#ranges.with(leg, withBytes(this.#rangesOf(leg), zones));
+    }
+    this.#resynced.clear();
+  }
+
   renew(legs: LegMask): void {
     for (const leg of legsOf(legs)) {
       if (this.#ranges[leg] !== this.#whole) this.#ranges = this.#ranges.with(leg, this.#whole);
@@ -68,9 +106,16 @@ export class IntactRanges {
   }
 
   #shrink(leg: LegIndex, zones: ByteRanges): void {
-    const ranges = this.#ranges[leg] as ByteRanges;
+    const resynced = this.#resynced.get(leg);
+    if (resynced !== undefined && zones.some((zone) => overlaps(resynced, zone)))
+      this.#resynced.set(leg, withoutBytes(resynced, zones));
+    const ranges = this.#rangesOf(leg);
     if (!zones.some((zone) => overlaps(ranges, zone))) return;
     this.#ranges = this.#ranges.with(leg, withoutBytes(ranges, zones));
+  }
+
+  #rangesOf(leg: LegIndex): ByteRanges {
+    return this.#ranges[leg] as ByteRanges;
   }
 
   #zoneOf(region: number): ByteRange {

@@ -138,6 +138,14 @@ export class SyncMap {
     for (const run of this.runs()) if (has(without(run.outOfSync, run.unconfirmed), leg)) yield run;
   }
 
+  /** True if `leg` is in sync in all regions from `first` to before `end`. */
+  isInSyncWithin(leg: LegIndex, first: number, end: number): boolean {
+    for (let at = first; at < end; at = endOfRun(this.#outOfSync, at, end)) {
+      if (has(this.outOfSyncLegs(at as RegionIndex), leg)) return false;
+    }
+    return true;
+  }
+
   /** The online legs that are in sync in `region`. */
   usableLegs(region: RegionIndex): LegMask {
     return without(this.#onlineLegs, this.outOfSyncLegs(region));

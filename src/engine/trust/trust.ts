@@ -510,12 +510,28 @@ export class Trust {
     this.#oldCaches = without(this.#oldCaches, maskOf(leg));
   }
 
+  /** True if a crash would leave no leg behind in `range`, whatever the log has marked there. */
+  isIntact(range: ByteRange): boolean {
+    return this.#intact?.covers(range, this.#map.allLegs) ?? true;
+  }
+
+  /** Call it before the flush of a sweep. */
+  beginSweep(): void {
+    this.#intact?.noteResynced(this.#resyncingLegs);
+  }
+
+  get #resyncingLegs(): LegMask {
+    const legs = intersection(this.#map.legsBehind, this.#map.onlineLegs);
+    return this.#expectedMisses.size > 0 ? NO_LEGS : without(legs, this.#damage.heldLegs);
+  }
+
   /**
-   * Call it after a flush. Legs that are not stale are intact everywhere again, and those that are also in
+   * Call it after that flush. Legs that are not stale are intact everywhere again, and those that are also in
    * sync have no data of their own any more, unless an old log may only call them so.
    */
   sweep(): void {
     const current = without(this.#map.allLegs, this.staleLegs);
+    this.#intact?.regain(this.#resyncingLegs);
     this.#intact?.renew(current);
     const equal = without(current, this.#map.incompleteLegs);
     if (!this.#isIncomplete)

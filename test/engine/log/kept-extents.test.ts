@@ -98,6 +98,31 @@ test('a failed leg misses only what is written, and only that stays marked', () 
   expect(mirror.engine.state.syncMap.outOfSyncCount(1)).toBe(120);
 });
 
+/** Leg 1 is new, and its rebuild is paused after the first `copied` regions. */
+function rebuild(copied) {
+  const outOfSync = Array.from({ length: REGIONS }, (_, region) => [region, 1]);
+  const mirror = create(9, { outOfSync, options: { recoveriesMax: 1 } });
+  mirror.feed({ kind: 'resumeRecovery' });
+  while (mirror.engine.state.syncMap.inSyncCount < copied - 1)
+    mirror.tick(1).end(mirror.inFlight[0]);
+  return wait(mirror.feed({ kind: 'pauseRecovery' }).endAll(), 4000);
+}
+
+test('during a rebuild, extents are kept in the part that is copied', () => {
+  const { kept, trust } = scatter(rebuild(600)).engine.state;
+  const copied = { offset: 0, length: 2 * EXTENT * REGION_BYTES };
+  expect(kept.keptRanges).toEqual([copied]);
+  // So a crash leaves the new leg unconfirmed there, and not behind.
+  expect(trust.stored.intact[1]).toEqual([{ offset: 0, length: 600 * REGION_BYTES }]);
+});
+
+test('an extent is released when the leg that is being rebuilt misses a write in it', () => {
+  const mirror = scatter(rebuild(600));
+  mirror.engine.state.trust.missWrite(3, 0b10);
+  const second = { offset: EXTENT * REGION_BYTES, length: EXTENT * REGION_BYTES };
+  expect(wait(mirror, 1).engine.state.kept.keptRanges).toEqual([second]);
+});
+
 test('an extent with a region that was never compared is not kept', () => {
   const differing = new Uint8Array(REGIONS).fill(UNCOMPARED, 5, 6);
   expect(marked(scatter(create(9, { options: { differing } })))).toBe(REGIONS - EXTENT);

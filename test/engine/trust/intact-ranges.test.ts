@@ -35,3 +35,15 @@ test('a further write to a zone does not change what the state file must say', (
   intact.miss(4, B);
   expect(intact.ranges).toBe(ranges);
 });
+
+test('a resynced zone is regained after the flush, unless the leg has missed a write meanwhile', () => {
+  const syncMap = mapWith([5, 6, 30, 700]);
+  const intact = new IntactRanges(GEOMETRY, syncMap);
+  for (const region of [5, 30, 700]) syncMap.set(region, 0);
+  intact.noteResynced(B);
+  syncMap.set(6, 0);
+  intact.miss(31, B);
+  expect(missedIn(intact)).toHaveLength(11);
+  intact.regain(B);
+  expect(missedIn(intact)).toEqual([6, 7, 8, 30, 31, 32]);
+});
