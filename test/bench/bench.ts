@@ -54,7 +54,7 @@
  *
  *   --mirrors LIST     md,md-journal,md-bitmap,dm,drbd,mirrorctl; `--against` adds `other`. Settings may
  *                      follow the name of a build, as in mirrorctl+checksums=off.
- *   --scenes LIST      checksums,loads,rebuild,crash; `--only` selects among the loads of the first two.
+ *   --scenes LIST      checksums,loads,rebuild,check,crash; `--only` selects among the loads of the first two.
  *                      md-journal and md-bitmap are md on dm-integrity, and play only the first.
  */
 

@@ -8,7 +8,7 @@ import { formatReport } from './report.ts';
 import { runGuest } from './run-guest.ts';
 
 /** See guest/scenes.sh. */
-export const SCENES = ['checksums', 'loads', 'rebuild', 'crash'] as const;
+export const SCENES = ['checksums', 'loads', 'rebuild', 'check', 'crash'] as const;
 
 export interface KernelOptions {
   /** Of `listMirrors`; settings may follow the name of a build. */

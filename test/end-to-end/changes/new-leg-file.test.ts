@@ -2,8 +2,8 @@
 import { mkdirSync, rmSync, statSync, utimesSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
-import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { scratchDirectory } from '../../scratch-directory.ts';
+import { WAIT_LIMIT } from '../../wait-limit.ts';
 import { InProcessMirror } from '../support/in-process-mirror.ts';
 import { MIB, makeFile } from '../support/scratch-mirror.ts';
 

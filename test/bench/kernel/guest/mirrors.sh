@@ -2,6 +2,7 @@
 #
 #   create_equal   makes $DEVICE from legs that count as equal
 #   create_unequal, then rebuild   the same, but the first leg is copied to the second
+#   check          starts to compare the legs; only md and mirrorctl can
 #   crash          ends it without a clean log, when the client with the pid $WRITER has ended
 #   restart        starts it after that
 #   wait_in_sync
@@ -51,6 +52,7 @@ md_rebuild() {
   must mdadm --create $DEVICE --run --level=1 --raid-devices=2 --metadata=1.2 --bitmap=internal \
     --size="${MIRROR_MIB}M" "$@" $LEG_A $LEG_B
 }
+md_check() { echo check >/sys/block/md0/md/sync_action; }
 md_crash() { imitate_crash 0 $LEG_A $LEG_B; }
 md_restart() { must mdadm --assemble $DEVICE $LEG_A $LEG_B; }
 md_wait_in_sync() { while grep -q resync /proc/mdstat; do sleep 0.1; done; }
@@ -168,6 +170,7 @@ mirrorctl_create_unequal() {
   run_build attach m
 }
 mirrorctl_rebuild() { run_build recovery throttle m; }
+mirrorctl_check() { run_build check m --no-wait; }
 mirrorctl_crash() {
   wait "$WRITER"
   # The daemon is the process that has the log open.

@@ -85,7 +85,7 @@ play_loads() {
   mirror stop
 }
 
-# While a leg lacks writes, mirrorctl keeps no extents marked, so each write to a large range waits for a mark.
+# Writes to a large range that a slow rebuild has already passed.
 measure_rebuilt_range() {
   [[ write-qd32-rebuilt =~ $ONLY ]] || return 0
   run_build recovery throttle m 1M/s
@@ -123,6 +123,21 @@ play_rebuild() {
   measure_recovery rebuild+write-qd32-cold run_client write 4 32 0 $SMALL_MIB 1.5 100000 "$ROUND"
   must client "$DEVICE" write 4 32 0 $SMALL_MIB 2 100000 8
   measure_recovery rebuild+write-qd32 run_client write 4 32 0 $SMALL_MIB 1.5 100000 9
+  mirror stop
+}
+
+# check: writes alone, and then beside the first check, which computes the checksums.
+
+prepare_check() { make_disks $SMALL_MIB; }
+
+play_check() {
+  prepare_rebuild
+  mirror create_equal
+  must client "$DEVICE" write 4 32 0 $SMALL_MIB 5 60000 1
+  report write-qd32-alone "$(run_client write 4 32 0 $SMALL_MIB 2 100000 2)"
+  mirror check
+  must client "$DEVICE" write 4 32 0 $SMALL_MIB 4 100000 3
+  measure_recovery check+write-qd32 run_client write 4 32 0 $SMALL_MIB 3 100000 4
   mirror stop
 }
 
