@@ -8,7 +8,9 @@
 
 import { EXIT, type ExitCode, MirrorError } from '../core/errors.ts';
 import { nearestWord } from '../core/nearest-word.ts';
+import { operationsIn } from '../core/operation.ts';
 import { RELEASE } from '../core/release.ts';
+import { locateMirror } from '../state-dir/locate-daemon.ts';
 import { findStatePaths } from '../state-dir/paths.ts';
 import { servicesIn, withServiceCommands } from '../state-dir/service-unit.ts';
 import { flagsOf, GLOBAL_FLAGS } from './args/common-arguments.ts';
@@ -114,20 +116,21 @@ async function runCommand(
     return await command.run(environment, assigned, flags, table);
   } catch (error) {
     if (!(error instanceof MirrorError)) throw error;
-    throw withServiceHint(withClusterHint(error, environment), environment, flags);
+    throw await withFinalHint(withClusterHint(error, environment), environment, flags);
   }
 }
 
-function withServiceHint(
-  error: MirrorError,
+async function withFinalHint(
+  raw: MirrorError,
   { env, cwd, uid }: Environment,
   flags: Flags,
-): MirrorError {
+): Promise<MirrorError> {
+  if (operationsIn(...raw.advice).length === 0) return raw;
+  const inputs = { stateDir: flags.value('state-dir'), env, cwd, uid };
+  const { withPlannedHint } = await import('../mirror/plan-hint.ts');
+  const error = await withPlannedHint(raw, (name) => locateMirror(inputs, name));
   if (uid !== 0) return error;
-  const paths = findStatePaths({ stateDir: flags.value('state-dir'), env, cwd, uid });
-  const hint = withServiceCommands(error.advice, servicesIn(paths));
-  if (hint === error.advice) return error;
-  return error.withHint(hint);
+  return error.withHint(withServiceCommands(error.advice, servicesIn(findStatePaths(inputs))));
 }
 
 function missingCommand(group: string, members: readonly CommandEntry[]): MirrorError {

@@ -4,7 +4,6 @@ import { hostname } from 'node:os';
 import { command, confirm, step } from '../core/advice.ts';
 import { type ByteRanges, commonBytes } from '../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../core/errors.ts';
-import { commandsToAllowWrites } from '../core/operation.ts';
 import { byteCount } from '../core/units.ts';
 import { findLegIndex } from '../engine/changes/change-rules.ts';
 import { lineAfterRollback } from '../engine/changes/last-backup.ts';
@@ -20,6 +19,8 @@ import { knowingOnly } from '../status/admit.ts';
 import { refuseAcceptance } from '../status/bytes-problem.ts';
 import { dependsOnDeletedLegs } from '../status/deleted-legs.ts';
 import { lossOfClients } from '../status/format-peers.ts';
+import { viewWith } from '../status/mirror-view.ts';
+import { findRefusal, VERB_OF_CHANGE, type Wish } from '../status/planner.ts';
 import { staleBytesOn } from '../status/stale-bytes.ts';
 import type { ActiveStore } from './active-store.ts';
 import { answerSettings } from './apply-settings.ts';
@@ -191,13 +192,13 @@ export class RequestHandler {
   }
 
   async #acceptGrade(grade: Grade): Promise<ControlAnswer> {
-    if (grade === 'unverified') this.#refuseIfReadOnly();
+    this.#require({ verb: 'acknowledge', unverified: grade === 'unverified' });
     await this.#worker.run({ command: 'decideBytes', input: { kind: 'acceptGrade', grade } });
     return { done: true };
   }
 
   async #controlRecovery(command: 'pauseRecovery' | 'resumeRecovery'): Promise<ControlAnswer> {
-    this.#refuseIfReadOnly();
+    this.#require({ verb: command === 'pauseRecovery' ? 'recovery pause' : 'recovery resume' });
     await this.#worker.run({ command });
     if (command === 'resumeRecovery') this.#mirror.fullLegs.end();
     this.#events.record(RECOVERY_NOTICES[command]);
@@ -205,7 +206,7 @@ export class RequestHandler {
   }
 
   async #controlCheck(request: CheckRequest): Promise<ControlAnswer> {
-    if (!this.#reload.check.onlyReads(request)) this.#refuseIfReadOnly();
+    this.#require({ verb: 'check', repair: !this.#reload.check.onlyReads(request) });
     const namesLeg = request.ask === 'startCheck' && request.repairFrom !== null;
     const begins = request.ask === 'startCheck' || request.ask === 'resumeCheck';
     if (begins) await this.#reload.check.askServers();
@@ -224,7 +225,7 @@ export class RequestHandler {
 
   async #change(request: ChangeRequest, dryRun: boolean): Promise<ControlAnswer> {
     const { change, growLegs, confirmed, acceptedLoss } = request;
-    if (change.change !== 'setPolicies') this.#refuseIfReadOnly();
+    this.#require({ verb: VERB_OF_CHANGE[change.change] });
     const newFile = dryRun ? request.newFile : undefined;
     const apply = (): Promise<ChangePlan> =>
       this.#activeStore.change({ change, growLegs, newFile, confirmed, acceptedLoss }, dryRun);
@@ -271,7 +272,7 @@ export class RequestHandler {
   }
 
   async #acceptLoss(ranges: ByteRanges): Promise<ControlAnswer> {
-    this.#refuseIfReadOnly();
+    this.#require({ verb: 'recovery skip' });
     const { lost } = await this.#worker.run({ command: 'snapshot' });
     refuseAcceptance(this.#activeStore.table.definition, ranges, lost);
     await this.#worker.run({ command: 'decideBytes', input: { kind: 'acceptLoss', ranges } });
@@ -281,7 +282,7 @@ export class RequestHandler {
   async #takeStaleBytes(
     request: Extract<ControlRequest, { ask: 'takeStaleBytes' }>,
   ): Promise<ControlAnswer> {
-    this.#refuseIfReadOnly();
+    this.#require({ verb: 'recovery skip' });
     const store = await this.#activeStore.readStatus();
     const engine = await this.#worker.run({ command: 'snapshot' });
     const place = { path: request.leg.path, offsetBytes: byteCount(request.leg.offsetBytes) };
@@ -360,11 +361,10 @@ export class RequestHandler {
     });
   }
 
-  #refuseIfReadOnly(): void {
-    if (!this.#activeStore.isReadOnly) return;
-    const { name } = this.#activeStore.table.definition;
-    const hint = [step('', ...commandsToAllowWrites(name, true))];
-    throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, {}, hint);
+  #require(wish: Wish): void {
+    const { table, isReadOnly } = this.#activeStore;
+    const refusal = findRefusal(viewWith(table.definition, { isActive: true, isReadOnly }), wish);
+    if (refusal !== null) throw refusal;
   }
 
   async #copyLog(): Promise<ControlAnswer> {

@@ -16,10 +16,10 @@ import {
   step,
 } from '../core/advice.ts';
 import type { MirrorError } from '../core/errors.ts';
-import { ANY_LEG, commandTo, type Options, restartWith } from '../core/operation.ts';
+import { ANY_LEG, commandOf, commandTo, type Options, restartWith } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import { actionIfMoved } from '../engine/activation/activation-plan.ts';
-import { canReplace, type LegSyncState } from '../engine/changes/change-rules.ts';
+import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import { END_OF_DEVICE } from '../io/backend.ts';
 import type { LoopUse } from '../io/open/loop-watch.ts';
 import { FAILED_CHECKSUM, formatErrno, isNoSpace } from '../io/syscalls/io-error.ts';
@@ -32,7 +32,9 @@ import { wordForLeg } from '../schema/leg-names.ts';
 import { isNbdUri, PSK_USER, parseNbdUri } from '../schema/nbd-uri.ts';
 import { LEG_STATE_OF_LETTER, type LegConnection } from '../schema/status/mirror-status.ts';
 import { AWAY, LEG_FAULTS, type LegFaultKind } from './leg-faults.ts';
+import { viewWith } from './mirror-view.ts';
 import type { AbsentLeg, ActiveObservation, EngineSnapshot, LegProblem } from './observation.ts';
+import { allows } from './planner.ts';
 
 export interface LegPlace {
   readonly mirror: string;
@@ -50,8 +52,11 @@ export function placeOf(
 ): LegPlace {
   const { name: mirror, legs } = definition;
   const leg = legs[index] as LegDefinition;
-  const isIrreplaceable = !canReplace(definition, index, syncState);
-  return { mirror, word: wordForLeg(legs, index), path: leg.path, isIrreplaceable };
+  const word = wordForLeg(legs, index);
+  // A read-only mirror can be made writable first.
+  const view = viewWith(definition, { syncState, isReadOnly: false });
+  const { answer } = allows(view, { verb: 'leg replace', mirror, args: [word] });
+  return { mirror, word, path: leg.path, isIrreplaceable: answer !== 'yes' };
 }
 
 export const commandToReplace = ({ mirror, word }: LegPlace): CommandWords =>
@@ -409,7 +414,7 @@ export function loopProblem({ mirror, word }: LegPlace, { text, path }: LoopUse)
     step('unmount it, or: ', command`losetup -d ${path}`),
     step(
       'to look at a leg, take it offline first: ',
-      command`mirrorctl leg fail ${mirror} ${word}`,
+      commandOf({ verb: 'leg fail', mirror, args: [word] }),
     ),
   ];
   return problemOf('under-loop', `is under ${text}`, action);

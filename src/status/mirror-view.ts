@@ -7,6 +7,7 @@ import type { MirrorDefinition } from '../schema/definition.ts';
 import { wordForLeg } from '../schema/leg-names.ts';
 import { dependsOnDeletedLegs } from './deleted-legs.ts';
 import type { ActiveObservation, InactiveObservation, Observation } from './observation.ts';
+import { waitsForLegs } from './start-alone.ts';
 
 export interface MirrorView {
   readonly definition: MirrorDefinition;
@@ -36,7 +37,7 @@ export function viewOf(seen: Observation): MirrorView {
     isActive,
     isReadOnly: seen.readOnly,
     mustStayActive: isActive && dependsOnDeletedLegs(seen.engine, seen.targets),
-    hasMismatch: (seen.mismatchedRegions ?? 0) > 0,
+    hasMismatch: hasMismatch(seen),
     syncState: syncStateOf(seen),
     check: isActive ? checkOf(seen) : 'none',
     awaitsLeg: !isActive && findAwaitedLeg(seen) !== undefined,
@@ -44,8 +45,11 @@ export function viewOf(seen: Observation): MirrorView {
   };
 }
 
-/** For an activation that the setting `degraded` has refused. */
-export const awaitingLeg = (definition: MirrorDefinition): MirrorView => ({
+/** For a command that has not examined the mirror, and knows only `facts`. */
+export const viewWith = (
+  definition: MirrorDefinition,
+  facts: Partial<MirrorView> = {},
+): MirrorView => ({
   definition,
   isActive: false,
   isReadOnly: definition.readOnly,
@@ -53,9 +57,13 @@ export const awaitingLeg = (definition: MirrorDefinition): MirrorView => ({
   hasMismatch: false,
   syncState: null,
   check: 'none',
-  awaitsLeg: true,
+  awaitsLeg: false,
   obstacle: null,
+  ...facts,
 });
+
+export const hasMismatch = ({ mismatchedRegions }: Observation): boolean =>
+  (mismatchedRegions ?? 0) > 0;
 
 export const syncStateOf = (seen: Observation): LegSyncState =>
   seen.source === 'daemon' ? seen.engine : seen.syncState;
@@ -66,9 +74,9 @@ export const hasUsablePrimary = ({ primary, faults }: InactiveObservation): bool
 /** The first leg without which the setting `degraded` allows no start. */
 export function findAwaitedLeg(seen: InactiveObservation): number | undefined {
   const { needed, plan, silentDaemon } = seen;
-  // Without its primary, a mirror needs `--source`, which only `degraded=no` refuses.
-  const needsSource = needed?.degraded === 'wait' && plan.ok && !hasUsablePrimary(seen);
-  return silentDaemon !== null || needsSource ? undefined : needed?.legs[0];
+  const needsSource = plan.ok && !hasUsablePrimary(seen);
+  if (silentDaemon !== null || needed === undefined) return undefined;
+  return waitsForLegs(needed.degraded, needsSource) ? needed.legs[0] : undefined;
 }
 
 function checkOf({ check, engine }: ActiveObservation): MirrorView['check'] {

@@ -1,11 +1,11 @@
 /**
- * Says whether a mirror takes a command, and what must happen first. The texts of the problems name every
- * step that might help, and `advise` keeps those that work as printed.
+ * Says whether a mirror takes a command, and what must happen first. A command asks `findRefusal`. Problems
+ * and errors name every step that might help, and `advise` keeps those that work as printed.
  */
 
 import { isDeepStrictEqual } from 'node:util';
 import { type Advice, type CommandWords, formatStep, type Step, step } from '../core/advice.ts';
-import { attempt, isEtcdAway, type MirrorError } from '../core/errors.ts';
+import { attempt, isEtcdAway, MirrorError } from '../core/errors.ts';
 import {
   ANY_LEG,
   commandOf,
@@ -26,7 +26,7 @@ type Ruling =
   | { readonly answer: 'blocked'; readonly error: MirrorError }
   | { readonly answer: 'no' };
 
-function allows(view: MirrorView, wanted: Operation): Ruling {
+export function allows(view: MirrorView, wanted: Operation): Ruling {
   const operation = withOnlySource(view, wanted);
   const { verb, mirror } = operation;
   const yes = (...first: CommandWords[]): Ruling => ({
@@ -58,8 +58,44 @@ function withOnlySource(view: MirrorView, operation: Operation): Operation {
   return hasChoice ? operation : { ...operation, from: wordForLeg(definition.legs, primary) };
 }
 
-const writes = ({ verb, repair, unverified }: Operation): boolean =>
-  verb.startsWith('leg ') || verb.startsWith('recovery ') || Boolean(repair || unverified);
+export const writes = ({ verb, repair, unverified, mkfs }: Operation): boolean =>
+  verb.startsWith('leg ') ||
+  verb.startsWith('recovery ') ||
+  ['resize', 'log reattach', 'backup rollback'].includes(verb) ||
+  Boolean(repair || unverified || mkfs);
+
+const stepToAllowWrites = ({ definition, isActive }: MirrorView): Step =>
+  step(
+    'to change or repair it, allow writes first: ',
+    ...commandsToAllowWrites(definition.name, isActive),
+  );
+
+/** An operation on the mirror of a view. */
+export type Wish = Omit<Operation, 'mirror'>;
+
+/** For the command itself. Null: it may go on, and examine the legs. */
+export function findRefusal(view: MirrorView, wish: Wish): MirrorError | null {
+  const mirror = view.definition.name;
+  if (allows(view, { ...wish, mirror }).answer !== 'read-only') return null;
+  const hint = [stepToAllowWrites(view)];
+  return new MirrorError('NOT_PERMITTED', `${mirror} is read-only`, { mirror }, hint);
+}
+
+export const VERB_OF_CHANGE: Readonly<Record<MirrorChange['change'], Operation['verb']>> = {
+  addLeg: 'leg add',
+  addSpare: 'leg add',
+  removeLeg: 'leg remove',
+  removeSpare: 'leg remove',
+  replaceLeg: 'leg replace',
+  failLeg: 'leg fail',
+  clearLeg: 'leg clear',
+  moveLeg: 'leg clear',
+  setPrimary: 'leg set',
+  setReads: 'leg set',
+  setPolicies: 'set',
+  resize: 'resize',
+  reattachLog: 'log reattach',
+};
 
 const activation = ({ awaitsLeg }: MirrorView, operation: Operation): CommandWords =>
   commandOf(awaitsLeg ? { ...operation, degraded: 'auto' } : operation);
@@ -96,7 +132,8 @@ function changeOf({ definition: { legs } }: MirrorView, operation: Operation): M
 /** The view for the next command of the same step. */
 function viewAfter(view: MirrorView, words: CommandWords): MirrorView {
   const { verb, readOnly, readWrite } = operationOf(words) ?? {};
-  if (verb === 'deactivate') return { ...view, isActive: false, check: 'none' };
+  if (verb === 'deactivate')
+    return { ...view, isActive: false, isReadOnly: view.definition.readOnly, check: 'none' };
   if (verb === 'check' || verb === 'wait') return { ...view, check: 'none' };
   if (verb !== 'activate') return view;
   const isReadOnly = readOnly === true || (view.definition.readOnly && !readWrite);
@@ -138,12 +175,8 @@ export function advise(view: MirrorView, wanted: Advice): PlannedAdvice {
     if (ruling.answer !== 'blocked') return allowed(way, ruling);
     return ruling.error.advice.flatMap((remedy) => allowed(remedy));
   });
-  if (rulings.some(({ answer }) => answer === 'read-only')) {
-    const sentence = 'to change or repair it, allow writes first: ';
-    steps.push(
-      ...allowed(step(sentence, ...commandsToAllowWrites(view.definition.name, view.isActive))),
-    );
-  }
+  if (rulings.some(({ answer }) => answer === 'read-only'))
+    steps.push(...allowed(stepToAllowWrites(view)));
   const blockedBy = rulings.find((one) => one.answer === 'blocked')?.error ?? null;
   return {
     action: [...new Map(steps.map((way) => [formatStep(way), way])).values()],

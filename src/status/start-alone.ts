@@ -11,6 +11,10 @@ import type { Settings } from '../schema/settings/setting-table.ts';
 /** What an activation with `--degraded auto` would do. `refused`: for another reason than the leg. */
 export type StartAlone = 'starts' | 'lacks-source' | 'refused';
 
+/** An administrator who names the source has decided which data counts, so only `degraded=no` still refuses. */
+export const waitsForLegs = (degraded: Settings['degraded'], namesSource: boolean): boolean =>
+  degraded === 'no' || (degraded === 'wait' && !namesSource);
+
 export function stepToStartAlone(
   { name, log }: Pick<MirrorDefinition, 'name' | 'log'>,
   degraded: Settings['degraded'],

@@ -5,7 +5,7 @@ import { attempt, type MirrorError } from '../core/errors.ts';
 import type { ActivationRequest } from '../daemon/activation-request.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
 import { readSettings } from '../state-dir/settings-file.ts';
-import { awaitingLeg } from '../status/mirror-view.ts';
+import { viewWith } from '../status/mirror-view.ts';
 import { advise } from '../status/planner.ts';
 import { type StartAlone, stepToStartAlone } from '../status/start-alone.ts';
 
@@ -30,7 +30,7 @@ export function degradedError(
     const overrule = retry(`to overrule the setting degraded=${degraded}`, ['--degraded', 'auto']);
     return missingLeg.withHint([...advice, overrule]);
   }
-  const { action } = advise(awaitingLeg(definition), advice);
+  const { action } = advise(viewWith(definition, { awaitsLeg: true }), advice);
   if (start === 'lacks-source') return missingLeg.withHint(action);
   return missingLeg.withHint(action.toSpliced(1, 0, stepToStartAlone(definition, degraded, start)));
 }

@@ -14,7 +14,7 @@
  */
 
 import { type Advice, step } from '../../core/advice.ts';
-import { attempt, MirrorError } from '../../core/errors.ts';
+import { MirrorError } from '../../core/errors.ts';
 import type { ValueOf } from '../../core/json-reader.ts';
 import {
   converted,
@@ -288,18 +288,6 @@ export function leavesAtOnce(
 ): boolean {
   if (isOnline && isSpare !== true) return false;
   return findLeg(definition, leg).stage === 'joining' || definition.legs.length === LEG_COUNT_MAX;
-}
-
-/** False if `leg replace` would be refused, so that no advice offers it. */
-export function canReplace(
-  definition: MirrorDefinition,
-  index: number,
-  syncState: LegSyncState,
-): boolean {
-  const leg = definition.legs[index];
-  if (leg === undefined) return false;
-  const change = { change: 'replaceLeg', leg, by: { ...leg, path: '' }, isSpare: false } as const;
-  return attempt(() => changeDefinition(definition, change, syncState)).ok;
 }
 
 function replaceLeg(

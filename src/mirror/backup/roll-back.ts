@@ -36,7 +36,7 @@ import {
   withoutBytes,
 } from '../../core/byte-ranges.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
-import { ANY_LEG, commandsToAllowWrites, commandTo } from '../../core/operation.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { formatBytes } from '../../core/sizes.ts';
 import { areZeroes } from '../../io/block-digests.ts';
 import { pollUntil } from '../../io/timers.ts';
@@ -61,6 +61,8 @@ import { readSettings } from '../../state-dir/settings-file.ts';
 import { findStateFile } from '../../state-dir/state-file.ts';
 import { admit } from '../../status/admit.ts';
 import { formatClients } from '../../status/format-peers.ts';
+import { viewWith } from '../../status/mirror-view.ts';
+import { findRefusal } from '../../status/planner.ts';
 import { isOpenEtcd } from '../../store/etcd-trust.ts';
 import type { SharedStore } from '../../store/mirror-store.ts';
 import { deactivate } from '../activation/deactivate-mirror.ts';
@@ -210,9 +212,9 @@ async function refuseUnreadyShared(
     throw cannotRollBack(name, 'LEG_NEEDED', status.attention.status, ...status.advice);
 }
 
-function refuseReadOnly({ name, readOnly }: MirrorDefinition, isActive: boolean): void {
-  const allow = step('', ...commandsToAllowWrites(name, isActive));
-  if (readOnly) throw cannotRollBack(name, 'USAGE', 'it is read-only', allow);
+function refuseReadOnly(definition: MirrorDefinition, isActive: boolean): void {
+  const refusal = findRefusal(viewWith(definition, { isActive }), { verb: 'backup rollback' });
+  if (refusal) throw cannotRollBack(definition.name, 'USAGE', 'it is read-only', ...refusal.advice);
 }
 
 function refuseClients(name: string, clients: MirrorStatus['clients'] = null): void {

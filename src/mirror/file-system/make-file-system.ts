@@ -29,7 +29,7 @@ import { removeFile } from '../../state-dir/write-file.ts';
 import { openCheck } from '../check/check-legs.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 import { type FileSystemType, formatImage } from './mkfs-programs.ts';
-import { holdsData, isReadOnly, refusal, refuseUncertain } from './plan-file-system.ts';
+import { holdsData, refusal, refuseReadOnly, refuseUncertain } from './plan-file-system.ts';
 
 /** The first piece has the superblock of each file system. */
 const PIECE_BYTES = 2 ** 20;
@@ -47,7 +47,7 @@ export async function makeFileSystem(
   const image = filePath(paths, name, 'mkfs');
   const client = await connectAlone(mirror);
   try {
-    if ((client.flags & TRANSMISSION_FLAG.READ_ONLY) !== 0) throw isReadOnly(mirror);
+    await refuseReadOnly(mirror, type, (client.flags & TRANSMISSION_FLAG.READ_ONLY) !== 0);
     await compareLegs(mirror, watcher);
     await refuseUncertain(mirror, await mirror.activeStatus());
     for (const { offset, length } of await proveEmpty(name, client, image, watcher))

@@ -7,7 +7,6 @@ import { chooseBackup, overwrite } from '../../backup/restore-backup.ts';
 import { type Advice, command, type Step, step } from '../../core/advice.ts';
 import { between } from '../../core/byte-ranges.ts';
 import { expected, MirrorError, type MirrorErrorCode } from '../../core/errors.ts';
-import { commandsToAllowWrites } from '../../core/operation.ts';
 import { areZeroes } from '../../io/block-digests.ts';
 import { describeContent } from '../../io/identity/device-content.ts';
 import { whyTooLarge } from '../../io/open/file-size-limit.ts';
@@ -20,6 +19,8 @@ import { BackupFile } from '../../state-dir/health-file.ts';
 import { readSettings } from '../../state-dir/settings-file.ts';
 import { admit, admitByFiles } from '../../status/admit.ts';
 import { formatClients } from '../../status/format-peers.ts';
+import { viewWith } from '../../status/mirror-view.ts';
+import { findRefusal } from '../../status/planner.ts';
 import { refuseAttached } from '../changes/remove-mirror.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 import { readStatus } from '../status/read-status.ts';
@@ -53,7 +54,7 @@ export async function checkFileSystem(
   // Before any advice to detach it, which would be in vain.
   await refuseSignature(definition, status);
   await refuseLostData(mirror, watcher);
-  if (definition.readOnly) throw isReadOnly(mirror);
+  await refuseReadOnly(mirror, type, definition.readOnly);
   await refuseUncertain(mirror, status);
   refuseAttached(paths, name);
   if (status.clients?.length) {
@@ -71,10 +72,14 @@ export async function checkRoomForImage(mirror: MirrorAccess): Promise<void> {
   throw refusal(name, 'CANNOT_CREATE', cause, BY_HAND);
 }
 
-export function isReadOnly(mirror: MirrorAccess): MirrorError {
-  const { name } = mirror;
-  const allow = commandsToAllowWrites(name, mirror.isActiveHere());
-  return refusal(name, 'USAGE', 'it is read-only', step('', ...allow));
+export async function refuseReadOnly(
+  mirror: MirrorAccess,
+  mkfs: FileSystemType,
+  isReadOnly: boolean,
+): Promise<void> {
+  const view = viewWith(await mirror.definition(), { isActive: mirror.isActiveHere(), isReadOnly });
+  const found = findRefusal(view, { verb: 'attach', mkfs });
+  if (found) throw refusal(mirror.name, 'USAGE', 'it is read-only', ...found.advice);
 }
 
 /** Throws unless what this machine reads is all that the mirror holds, and stays so. */

@@ -6,6 +6,7 @@
 import path from 'node:path';
 import { nameOf } from '../../backup/backup-series.ts';
 import type { JobWatcher } from '../../backup/job-watcher.ts';
+import { MirrorError } from '../../core/errors.ts';
 import { oneOf, text, type ValueOf, word } from '../../core/json-reader.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { namedChange } from '../../engine/changes/named-change.ts';
@@ -26,6 +27,7 @@ import { prepareLvmImport } from '../create/import-lvm.ts';
 import { continueTakeOver } from '../create/import-md.ts';
 import { refuseOpenEtcd } from '../create/refuse-open-etcd.ts';
 import { Mirror } from '../mirror.ts';
+import { withPlannedHint } from '../plan-hint.ts';
 import { dumpLogFile } from '../regions/read-log.ts';
 import { acceptGrade, acknowledgeIncidents } from '../status/acknowledge.ts';
 import { readAccounts } from '../status/read-accounts.ts';
@@ -327,7 +329,8 @@ class LibraryMirror implements PublicMirror {
     try {
       return await use(this.#open(signal));
     } catch (error) {
-      throw errorForProgram(error, signal);
+      if (!(error instanceof MirrorError) || signal?.aborted) throw errorForProgram(error, signal);
+      throw errorForProgram(await withPlannedHint(error, () => this.#program.paths), signal);
     }
   }
 }

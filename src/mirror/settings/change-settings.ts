@@ -425,10 +425,10 @@ async function askDaemon(
     .ask({ ask: 'settings', changed }, 'settings', limitMs, 'here')
     .catch(expected);
   if (!(answer instanceof MirrorError)) return answer.settings;
-  const { code, message, facts, hint } = answer;
+  const { code, message, facts, advice } = answer;
   if (code === 'ENGINE_UNREACHABLE') return await whySilent(mirror);
   if (changed === null) throw answer;
-  throw new MirrorError(code, `the settings are stored, but ${message}`, facts, hint, answer);
+  throw new MirrorError(code, `the settings are stored, but ${message}`, facts, advice, answer);
 }
 
 async function whySilent(mirror: MirrorAccess): Promise<'standby' | 'silent'> {

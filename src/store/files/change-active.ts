@@ -4,7 +4,9 @@
  * table (reload-table.ts).
  */
 
+import { step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import type { LegIndex } from '../../core/units.ts';
 import type { StoreHost } from '../../daemon/active-store.ts';
 import type { ActiveTable } from '../../daemon/active-table.ts';
@@ -111,12 +113,8 @@ export class ActiveChanges {
     if (isReadOnly) {
       const { name } = table.definition;
       const message = `${name} is active read-only, so ${key} change at its next activation`;
-      throw new MirrorError(
-        'NOT_PERMITTED',
-        message,
-        { mirror: name },
-        `mirrorctl deactivate ${name}`,
-      );
+      const hint = [step('', commandTo.deactivate(name))];
+      throw new MirrorError('NOT_PERMITTED', message, { mirror: name }, hint);
     }
     if (this.#isRunning) await this.automatic;
     if (!kept.followsSettings || kept.error !== null)

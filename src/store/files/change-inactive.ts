@@ -67,6 +67,8 @@ import { commitRecord } from '../../state-dir/record-file.ts';
 import { wantsChecksums } from '../../state-dir/settings-file.ts';
 import { removeSideFile } from '../../state-dir/side-file.ts';
 import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
+import { viewWith } from '../../status/mirror-view.ts';
+import { findRefusal, VERB_OF_CHANGE } from '../../status/planner.ts';
 import { growFiles, growLogImage } from '../grow-devices.ts';
 import type { PreparedChange } from '../mirror-store.ts';
 import type { ChangeableMirror, CopyEstimate, NextMirror, PlannedChange } from '../plan-change.ts';
@@ -295,11 +297,10 @@ function notComparedError(name: string): MirrorError {
   return new MirrorError('LEG_CHANGED', message, { mirror: name }, hint);
 }
 
-function refuseChange({ name, readOnly }: MirrorDefinition, { change }: MirrorChange): void {
-  if (readOnly) {
-    const hint = [step('to make it writable: ', commandTo.activate(name, { readWrite: true }))];
-    throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, { mirror: name }, hint);
-  }
+function refuseChange(definition: MirrorDefinition, { change }: MirrorChange): void {
+  const { name } = definition;
+  const refusal = findRefusal(viewWith(definition), { verb: VERB_OF_CHANGE[change] });
+  if (refusal !== null) throw refusal;
   if (change !== 'reattachLog') return;
   const hint = [step('to write its log again: ', commandTo.activate(name))];
   throw new MirrorError('ENGINE_UNREACHABLE', `${name} is not active`, { mirror: name }, hint);

@@ -68,6 +68,7 @@ import type { MirrorLock } from '../../state-dir/mirror-lock.ts';
 import type { StatePaths } from '../../state-dir/paths.ts';
 import { readStateFile, writeStateFile } from '../../state-dir/state-file.ts';
 import { formatLossOfSums } from '../../status/damage-advice.ts';
+import { waitsForLegs } from '../../status/start-alone.ts';
 import { lossOfActivation } from '../activation-loss.ts';
 import { describeActivation } from '../describe-activation.ts';
 import type { PreparedActivation } from '../mirror-store.ts';
@@ -460,8 +461,8 @@ function refuseMissingLegs(
   if (!plan.ok) throw degradedError(request, input.definition, first, 'refused');
   const source = attempt(() => refuseWithoutSource(input, plan.value, missing, 'auto'));
   if (source.ok) throw degradedError(request, input.definition, first, 'starts');
-  // The way on is `--source`, which only `degraded=no` refuses.
-  if (request.degraded !== 'no') return;
+  // The way on is `--source`.
+  if (!waitsForLegs(request.degraded, true)) return;
   throw degradedError(request, input.definition, source.error, 'lacks-source');
 }
 
@@ -471,8 +472,7 @@ function findNeededLeg(
   input: PlanInput,
   missing: OpenedDevices['missing'],
 ): MirrorError | undefined {
-  // An administrator who names the source has decided which data counts.
-  if (degraded === 'wait' && input.source !== null) return undefined;
+  if (!waitsForLegs(degraded, input.source !== null)) return undefined;
   return missing.get(findNeededLegs(degraded, input, faultsOf(input, missing))[0] ?? -1);
 }
 

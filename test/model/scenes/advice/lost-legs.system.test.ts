@@ -46,3 +46,21 @@ test.for([
   });
   await mirror.do('leg', 'replace', 'm', '0.img', `${legs[0]}.new`, '--yes');
 });
+
+test('no refusal advises a restart while only deleted legs have the data', async () => {
+  const { mirror, legs } = await summedMirror(2);
+  await mirror.inSync();
+  await mirror.do('deactivate', 'm', '--yes');
+  await mirror.do('activate', 'm', '--read-only', '--detach');
+  const add = ['leg', 'add', 'm', `${legs[0]}.new`, '--yes'];
+  expect((await mirror.run(...add)).stderr).toContain(
+    'mirrorctl deactivate m && mirrorctl activate m --read-write --detach',
+  );
+  for (const leg of legs) fs.rmSync(leg);
+  await poll(async () => (await mirror.status()).problems).toContain('legs-deleted');
+  for (const words of [add, ['recovery', 'pause', 'm'], ['set', 'm', 'checksums=off', '--yes']]) {
+    const { stderr } = await mirror.run(...words);
+    expect(stderr).toMatch(/\[NOT_PERMITTED\].*keep the mirror active, and copy its data: nbdcopy/);
+    expect(stderr).not.toContain('deactivate');
+  }
+});
