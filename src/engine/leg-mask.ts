@@ -32,3 +32,6 @@ export const movedLegs = (mask: LegMask, known: readonly (LegIndex | null)[]): L
   maskOfLegs(
     known.flatMap((old, leg) => (old !== null && has(mask, old) ? [leg as LegIndex] : [])),
   );
+
+export const maskWhere = (legCount: number, holds: (leg: LegIndex) => boolean): LegMask =>
+  maskOfLegs(legsOf(allLegs(legCount)).filter(holds));

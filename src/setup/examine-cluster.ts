@@ -14,7 +14,6 @@ import { readText } from '../state-dir/json-file.ts';
 import { readKnownHosts, recordHosts } from '../state-dir/members-file.ts';
 import { conditionOfLeg } from '../status/machines.ts';
 import { sparesOfEtcd } from '../status/survivable-failures.ts';
-import { syncStateOf } from '../store/etcd/change-shared-mirror.ts';
 import { examineSharedLegs } from '../store/etcd/examine-shared-legs.ts';
 import { timeOf } from '../store/etcd/member-watch.ts';
 import { hostOf } from '../store/etcd/node-name.ts';
@@ -197,7 +196,7 @@ function roleOf({ answers, isLeader, hasStarted }: HostedMember): Role {
 
 async function examineMirror({ log, definition }: SharedMirror): Promise<MirrorReport> {
   const shared = await examineSharedLegs(log, definition);
-  const { online, inSync } = syncStateOf(log, shared);
+  const { online, inSync } = shared.syncState;
   const waiting = log.standbys();
   const standbys = reportStandbys(log, '');
   const active = log.nodes().filter(({ isAlive, node }) => isAlive && !waiting.includes(node));

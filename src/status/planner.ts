@@ -46,7 +46,7 @@ export function allows(view: MirrorView, wanted: Operation): Ruling {
 }
 
 /**
- * No repair can copy from a stale leg. So if all legs but the primary are stale, the owner has no choice. In a
+ * No repair can copy from a stale leg. So if all legs but one are stale, the owner has no choice. In a
  * mismatch the primary is not named, because the other leg may be the right one once it is in sync.
  */
 function withOnlySource(view: MirrorView, operation: Operation): Operation {
@@ -54,8 +54,8 @@ function withOnlySource(view: MirrorView, operation: Operation): Operation {
   if (syncState === null || hasMismatch || !isDeepStrictEqual(operation.from, ANY_LEG))
     return operation;
   const { primary, inSync, current = inSync } = syncState;
-  const hasChoice = current.some((leg) => leg !== primary);
-  return hasChoice ? operation : { ...operation, from: wordForLeg(definition.legs, primary) };
+  if (current.length > 1) return operation;
+  return { ...operation, from: wordForLeg(definition.legs, current[0] ?? primary) };
 }
 
 export const writes = ({ verb, repair, unverified, mkfs }: Operation): boolean =>

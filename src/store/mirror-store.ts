@@ -15,6 +15,7 @@ import type { ChangePlan, ChangeRequest } from '../daemon/control/protocol/chang
 import type { ControlAnswer, ControlRequest } from '../daemon/control/protocol/messages.ts';
 import type { PendingActivation } from '../daemon/run-daemon.ts';
 import type { ActivationPlan } from '../engine/activation/activation-plan.ts';
+import type { LegSyncState } from '../engine/changes/change-rules.ts';
 import type { Answer } from '../engine/changes/last-copy.ts';
 import type { ResumedSums } from '../engine/checksums/resume-sums.ts';
 import type { LegJudgement } from '../engine/identity/judge-leg.ts';
@@ -129,6 +130,8 @@ export interface MirrorFacts {
   readonly definition: MirrorDefinition;
   /** The reason why each leg cannot be used; null: none. */
   readonly faults: readonly (LegFault | null)[];
+  /** As a change of legs will find it. */
+  readonly syncState: LegSyncState;
   /** See `legSumsIn`. */
   readonly legSums?: readonly (LegSums | undefined)[];
   /** The legs whose fault is that they have other data than expected. */

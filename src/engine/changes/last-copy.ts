@@ -340,16 +340,6 @@ export function lossIn({ legs }: MirrorDefinition, answer: Answer<Step['change']
   ];
 }
 
-/** Before the first activation only the source is in sync, unless the legs were declared equal. */
-export function isRecordedInSync(
-  { source, syncIntent }: MirrorDefinition,
-  stateFile: StateFile | null,
-  leg: number,
-): boolean {
-  if (stateFile === null) return leg === source || syncIntent === 'nosync';
-  return stateFile.legs[leg]?.missesSince === null;
-}
-
 export const wholeOf = ({ sizeBytes }: { readonly sizeBytes: number }): ByteRanges => [
   { offset: 0, length: sizeBytes },
 ];

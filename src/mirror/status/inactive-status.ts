@@ -5,15 +5,12 @@
  */
 
 import { step } from '../../core/advice.ts';
-import { type ByteRanges, bytesIn, withoutBytes } from '../../core/byte-ranges.ts';
+import { type ByteRanges, bytesIn } from '../../core/byte-ranges.ts';
 import { attempt, tryOrNull } from '../../core/errors.ts';
 import { commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
-import { legIndex } from '../../core/units.ts';
 import { withTakenPaths } from '../../daemon/disk-names.ts';
 import { followLegs } from '../../daemon/renamed-legs.ts';
-import type { LegSyncState } from '../../engine/changes/change-rules.ts';
-import { isRecordedInSync, wholeOf } from '../../engine/changes/last-copy.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
 import { canCreate } from '../../legs/check-new-legs.ts';
 import type { LegFault } from '../../legs/examine-legs.ts';
@@ -259,7 +256,7 @@ function observeLegs(
   InactiveObservation,
   'legs' | 'primary' | 'canServe' | 'faults' | 'changedLegs' | 'withoutPrimary' | 'syncState'
 > {
-  const { definition, faults, changedLegs = [], withoutPrimary, primary, plan } = facts;
+  const { definition, faults, changedLegs = [], withoutPrimary, primary, plan, syncState } = facts;
   const blank: readonly number[] = plan.ok ? plan.value.blank : [];
   const lengthBytes = definition.sizeBytes;
   const legs = definition.legs.map((place, leg): ObservedLeg => {
@@ -279,7 +276,6 @@ function observeLegs(
     };
   });
   const canServe = primary === null ? faults.includes(null) : faults[primary] === null;
-  const syncState = syncStateIn(facts);
   return { legs, primary, canServe, faults, changedLegs, withoutPrimary, syncState };
 }
 
@@ -291,18 +287,4 @@ function stateOfLeg(
   if (isOffline) return { state: 'out', letter: 'D', ...why };
   const letter = fault === null ? 'A' : 'U';
   return { state: LEG_STATE_OF_LETTER[letter], letter, ...why };
-}
-
-function syncStateIn(facts: MirrorFacts): LegSyncState {
-  const { legs, definition } = copiesIn(facts);
-  const online = legs.flatMap(({ isOnline }, leg) => (isOnline ? [legIndex(leg)] : []));
-  const { isShared, stateFile } = facts;
-  // As a change sees it: a leg that still waits for recovery is not in sync, even if it has missed nothing.
-  const inSync = online.filter(
-    (leg) =>
-      (isShared || !stateFile.ok || isRecordedInSync(definition, stateFile.value, leg)) &&
-      (leg === facts.primary || !facts.staleLegs?.includes(leg)) &&
-      withoutBytes(wholeOf(definition), legs[leg]?.current ?? []).length === 0,
-  );
-  return { primary: legIndex(facts.primary ?? definition.source), online, inSync };
 }

@@ -19,7 +19,7 @@ import { legIndex } from '../../core/units.ts';
 import type { ChangePlan, ChangeRequest } from '../../daemon/control/protocol/change-plan.ts';
 import type { ActivationWait } from '../../daemon/control-sockets.ts';
 import { formatChange } from '../../daemon/events/event-text.ts';
-import type { LegSyncState, MirrorChange } from '../../engine/changes/change-rules.ts';
+import type { MirrorChange } from '../../engine/changes/change-rules.ts';
 import {
   addedPlace,
   clearJoining,
@@ -99,7 +99,7 @@ export async function prepareTableChange(
 export async function finishReplacement(paths: StatePaths, stored: StoredMirror): Promise<void> {
   const { log, definition } = await stored.read();
   const legs = await examineSharedLegs(log, definition);
-  const leg = findReplacedLeg(definition, syncStateOf(log, legs).inSync);
+  const leg = findReplacedLeg(definition, legs.syncState.inSync);
   if (leg === null) return;
   const change = { change: 'removeLeg', leg } as const;
   await (await prepareFrom(stored, { log, definition, legs, paths }, change, true)).apply();
@@ -111,7 +111,7 @@ async function prepareFrom(
   change: Exclude<MirrorChange, { readonly change: 'reattachLog' }>,
   isAutomatic = false,
 ): Promise<PreparedTableChange> {
-  const syncState = syncStateOf(log, legs);
+  const { syncState } = legs;
   let isFormerCopy = false;
   const planned = await planChange(
     {
@@ -286,16 +286,6 @@ async function protectOtherLegs(
     ] as const;
   });
   return new Map(records.filter((_, leg) => leg !== source));
-}
-
-export function syncStateOf(log: LogSummary, { verdicts, missing }: SharedLegs): LegSyncState {
-  const ids = log.table.legs;
-  const online = verdicts.flatMap((verdict, leg) =>
-    verdict !== null && isProved(verdict) && !missing.has(leg) ? [legIndex(leg)] : [],
-  );
-  const primary = legIndex(ids.indexOf(log.primary));
-  const inSync = online.filter((leg) => leg === primary || log.isComplete(ids[leg] ?? ''));
-  return { primary, online, inSync };
 }
 
 async function nextTable(

@@ -9,7 +9,9 @@ import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import type { PlaceReader } from '../../daemon/attach/promoter.ts';
 import type { ChangeRequest } from '../../daemon/control/protocol/change-plan.ts';
 import type { ActivationPlan } from '../../engine/activation/activation-plan.ts';
+import { toSyncState } from '../../engine/changes/sync-state.ts';
 import { isProved } from '../../engine/identity/judge-leg.ts';
+import { maskWhere, NO_LEGS } from '../../engine/leg-mask.ts';
 import { RegionBitset } from '../../engine/log/region-bitset.ts';
 import {
   eraseLabels,
@@ -97,6 +99,7 @@ export class EtcdStore implements MirrorStore, SharedStore {
         primary,
         faults[primary] ?? (predicted.ok ? null : faultOfVerdict(legs, primary)),
       ),
+      syncState: legs.syncState,
       legSums: legSumsIn(legs.examined),
       changedLegs: legs.verdicts.flatMap((_, leg) => (faultOfVerdict(legs, leg) ? [leg] : [])),
       staleLegs: log.table.legs.flatMap((id, leg) => (log.isComplete(id) ? [] : [leg])),
@@ -132,7 +135,10 @@ export class EtcdStore implements MirrorStore, SharedStore {
         : faultsIn(definition, await examine(definition));
     const plan = reject(error);
     const unknown = { primary: null, nodes: [], readCleanRegions: fail, predict: fail };
-    return { isShared: true, definition, faults, stateFile, plan, ...unknown };
+    // Only the log knows which legs are stale.
+    const online = maskWhere(faults.length, (leg) => faults[leg] === null);
+    const syncState = toSyncState({ primary: definition.source, online, stale: NO_LEGS });
+    return { isShared: true, definition, faults, syncState, stateFile, plan, ...unknown };
   }
 
   #look(): ReturnType<StoredMirror['read']> {

@@ -12,7 +12,11 @@ import { clusterOf } from '../../cluster/setup/machine-files.ts';
 import { command, step } from '../../core/advice.ts';
 import { aboutLeg, MirrorError } from '../../core/errors.ts';
 import { ANY_LEG, commandTo } from '../../core/operation.ts';
+import { legIndex } from '../../core/units.ts';
+import type { LegSyncState } from '../../engine/changes/change-rules.ts';
+import { toSyncState } from '../../engine/changes/sync-state.ts';
 import { isProved, type LegJudgement } from '../../engine/identity/judge-leg.ts';
+import { maskWhere } from '../../engine/leg-mask.ts';
 import { type ExaminedLegs, examineLegs } from '../../legs/examine-legs.ts';
 import type { LegFacts } from '../../legs/leg.ts';
 import { findOfflineLegs } from '../../legs/open-legs.ts';
@@ -30,6 +34,7 @@ export interface SharedLegs {
   readonly verdicts: readonly (LegJudgement | null)[];
   /** Legs that are offline, or that their servers do not serve. */
   readonly missing: ReadonlyMap<number, MirrorError>;
+  readonly syncState: LegSyncState;
 }
 
 export async function examineSharedLegs(
@@ -48,7 +53,15 @@ export async function examineSharedLegs(
     const error = missing.get(leg) ?? findRefusal(definition, leg, facts, verdicts[leg] ?? null);
     if (error !== null) missing.set(leg, error);
   }
-  return { places, examined, verdicts, missing };
+  const ids = log.table.legs;
+  const primary = legIndex(ids.indexOf(log.primary));
+  const online = maskWhere(ids.length, (leg) => {
+    const verdict = verdicts[leg];
+    return verdict != null && isProved(verdict) && !missing.has(leg);
+  });
+  const stale = maskWhere(ids.length, (leg) => leg !== primary && !log.isComplete(ids[leg] ?? ''));
+  const syncState = toSyncState({ primary, online, stale });
+  return { places, examined, verdicts, missing, syncState };
 }
 
 /** See `MirrorStore.recognizeLeg`. */

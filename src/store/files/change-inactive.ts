@@ -25,7 +25,8 @@ import {
   previousLegs,
 } from '../../engine/changes/change-rules.ts';
 import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
-import { isRecordedInSync, wholeOf } from '../../engine/changes/last-copy.ts';
+import { wholeOf } from '../../engine/changes/last-copy.ts';
+import { recordedSyncState } from '../../engine/changes/sync-state.ts';
 import {
   type FoundLeg,
   isProved,
@@ -33,7 +34,7 @@ import {
   UNRECOGNIZABLE,
 } from '../../engine/identity/judge-leg.ts';
 import type { RecognizedLegs } from '../../engine/identity/recognize-legs.ts';
-import { isMissing, recognizeLegs } from '../../engine/identity/recognize-legs.ts';
+import { recognizeLegs } from '../../engine/identity/recognize-legs.ts';
 import { withDefinedDisk } from '../../engine/identity/taken-legs.ts';
 import { newLogHeader } from '../../engine/log/disk-format.ts';
 import { statOf } from '../../io/identity/device-identity.ts';
@@ -155,7 +156,7 @@ async function readMirror(
   if (!isMove) refuseAmbiguous(definition, legs);
   const isInDoubt = legs.inDoubt.length > 0 && definition.legs.length > 1;
   if (isInDoubt && change.change === 'resize') throw notComparedError(name);
-  const syncState = findSyncState(definition, legs, found);
+  const syncState = recordedSyncState(definition, legs, found);
   return {
     definition,
     followed,
@@ -353,21 +354,6 @@ function withNewStamps(
       return stat === null ? record : { ...record, stamp: legStamp(stat) };
     }),
   };
-}
-
-function findSyncState(
-  definition: MirrorDefinition,
-  { stateFile, blank }: RecognizedLegs,
-  found: readonly (FoundLeg | null)[],
-): LegSyncState {
-  const primary = stateFile?.primary ?? definition.source;
-  const online = found.flatMap((leg, index) => (isMissing(leg) ? [] : [legIndex(index)]));
-  const inSync = online.filter(
-    (leg) => !blank.includes(leg) && isRecordedInSync(definition, stateFile, leg),
-  );
-  if (!stateFile?.differsInFreeSpace || !inSync.includes(primary))
-    return { primary, online, inSync };
-  return { primary, online, inSync: [primary], current: inSync, keepsPrimary: true };
 }
 
 /** As at an activation, existing legs may be missing, unless they move or the mirror grows. */

@@ -15,6 +15,7 @@ import {
   planNextActivation,
 } from '../../engine/activation/activation-plan.ts';
 import { findSides, isNewer } from '../../engine/activation/label-order.ts';
+import { recordedSyncState } from '../../engine/changes/sync-state.ts';
 import { crashedRanges } from '../../engine/checksums/resume-sums.ts';
 import { wasChangedUnserved } from '../../engine/identity/judge-leg.ts';
 import { recognizeLegs, recordLostData } from '../../engine/identity/recognize-legs.ts';
@@ -124,6 +125,7 @@ async function readAsDefined(
     divergences: findDivergences(recognized, found),
     contestedLegs: plan.ok ? findContestedLegs(definition, plan.value.verdicts, losses) : [],
     ambiguousLegs: recognized.ambiguous,
+    syncState: recordedSyncState(definition, recognized, found),
     faults: faults.map((fault, leg) => fault ?? causes.get(leg) ?? null),
     legSums: legSumsIn(examined),
     changedLegs: [...foreign.keys()],
@@ -263,8 +265,11 @@ export async function observeFacts(
   const error =
     answers.indexOf(false) < legs.length ? noAnswerError(hanging) : hangingLogError(hanging);
   const [stateFile, plan] = [readStateFile(paths, definition), reject(error)];
+  const found = onlineLegsIn(definition, examined);
+  const recognized = recognizeLegs(definition, stateFile.ok ? stateFile.value : null, found);
   return {
     definition,
+    syncState: recordedSyncState(definition, recognized, found),
     faults: faultsIn(definition, examined),
     stateFile,
     plan,
@@ -275,7 +280,6 @@ export async function observeFacts(
       // Unlike a status, an activation goes on without a leg that hangs.
       if (answers.lastIndexOf(false) === legs.length) throw error;
       if (!stateFile.ok) throw stateFile.error;
-      const found = onlineLegsIn(definition, examined);
       const known = { definition, stateFile: stateFile.value, found };
       const next = planNext(paths, known);
       const faults = faultsIn(definition, examined);

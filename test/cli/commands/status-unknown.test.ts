@@ -86,6 +86,7 @@ test('while etcd does not answer, other machines may use the mirror', async () =
   const stored = inactiveStatus(bench.paths, {
     definition: { ...definition, log: { type: 'etcd', uri: 'etcd://localhost' } },
     faults: [null, null],
+    syncState: { primary: 0, online: [0, 1], inSync: [0, 1] },
     stateFile: accept(null),
     plan: reject(new MirrorError('ENGINE_UNREACHABLE', 'no answer from etcd')),
     primary: null,

@@ -24,6 +24,7 @@ test.each([
         : null,
     ),
     changedLegs,
+    syncState: { primary: 0, online: [0, 1], inSync: changedLegs.includes(0) ? [] : [0] },
     stateFile: accept(null),
     plan: reject(new MirrorError('LEG_UNREACHABLE', 'not needed here')),
     primary: 0,
