@@ -9,6 +9,8 @@ import { listOf, object, oneOf, type Reader, text } from '../core/json-reader.ts
 import { coarser } from './damage-record.ts';
 
 const KINDS = [
+  /** A rollback replaces all data of the mirror, so it no longer matters which leg has which bytes. */
+  'all-data',
   /** The leg may have the only good copy of the ranges. */
   'last-copy',
   /** Nothing will record that the ranges are bad. */
@@ -55,7 +57,11 @@ const SENT_RANGES_MAX = 128;
 export const toSend = (loss: Loss): Loss =>
   loss.map((item) => ({ ...item, ranges: coarser(item.ranges, SENT_RANGES_MAX) }));
 
+/** Not `content`: a leg that the question has not named keeps what is on it. */
+const PARTS_OF_DATA: readonly LossItem['kind'][] = ['last-copy', 'record', 'newer-writes'];
+
 function isConfirmed({ kind, leg, ranges, identity }: LossItem, confirmed: Loss): boolean {
+  if (PARTS_OF_DATA.includes(kind) && confirmed.some((one) => one.kind === 'all-data')) return true;
   const same = confirmed.filter(
     (one) => one.kind === kind && one.leg === leg && one.identity === identity,
   );

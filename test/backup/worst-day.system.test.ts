@@ -2,7 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { planStart } from '../../src/mirror/backup/start-for-rollback.ts';
+import { callerOf, callingProgram } from '../../src/mirror/library/calling-program.ts';
 import { openMirror } from '../../src/mirror/library/open-mirror.ts';
+import { Mirror } from '../../src/mirror/mirror.ts';
 import { NbdClient } from '../../src/nbd/client/nbd-client.ts';
 import { MIB } from '../end-to-end/support/scratch-mirror.ts';
 import { BackedUpMirror } from './backed-up-mirror.ts';
@@ -72,4 +75,19 @@ test('an interrupted rollback of lost legs serves nothing and starts no job, unt
   const [words] = await firstWay(m);
   await m.mirror.do(...words.slice(1), '--yes');
   for (const leg of LEGS) expect(fs.readFileSync(m.at(leg)).equals(old)).toBe(true);
+});
+
+test('the daemon of a rollback does not overwrite a leg that the question has not named', async () => {
+  const { m, old } = await backedUp();
+  const [leg, away] = [m.at('b.img'), m.at('away.img')];
+  const newer = fs.readFileSync(leg);
+  fs.renameSync(leg, away);
+  remove(m, 'a.img');
+  const program = callingProgram(m.mirror.stateDir);
+  const mirror = new Mirror(program.paths, 'm', callerOf(program, null));
+  const start = await planStart(mirror, old.length, null);
+  expect(start.loss).toContain('b.img is missing, and is created');
+  fs.renameSync(away, leg);
+  await expect(start.apply()).rejects.toMatchObject({ code: 'MIRROR_BUSY' });
+  expect(fs.readFileSync(leg).equals(newer)).toBe(true);
 });

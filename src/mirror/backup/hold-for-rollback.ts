@@ -10,6 +10,7 @@ import { command, retry, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { commandTo } from '../../core/operation.ts';
 import { every, pollUntil } from '../../io/timers.ts';
+import type { Loss } from '../../schema/loss.ts';
 import { readAttachment } from '../../state-dir/attachment-file.ts';
 import { findDaemon } from '../../state-dir/mirror-lock.ts';
 import type { MirrorHold, SharedStore } from '../../store/mirror-store.ts';
@@ -55,6 +56,7 @@ export async function refuseOtherMachines(
 export async function whileHeld<Value>(
   mirror: MirrorAccess,
   shared: SharedStore,
+  consent: Loss,
   writeRecord: () => void,
   run: (requireHold: () => Promise<void>) => Promise<Value>,
 ): Promise<Value> {
@@ -63,7 +65,7 @@ export async function whileHeld<Value>(
       writeRecord();
       await hold.hold();
     }
-    const isStarted = await bringHere(mirror);
+    const isStarted = await bringHere(mirror, consent);
     let isRunning = true;
     const renew = () => hold.begin(true).catch(expected);
     try {
@@ -81,10 +83,11 @@ export async function whileHeld<Value>(
 }
 
 /** True if it has started a daemon. */
-async function bringHere(mirror: MirrorAccess): Promise<boolean> {
+async function bringHere(mirror: MirrorAccess, consent: Loss): Promise<boolean> {
   const { name } = mirror;
   if (!mirror.isActiveHere()) {
-    await startCommand(mirror, 'activate', ['--join=exclusive', '--yes', '--progress=none']);
+    const flags = ['--join=exclusive', '--progress=none'];
+    await startCommand(mirror, 'activate', flags, undefined, consent);
     return true;
   }
   const serves = async (): Promise<boolean> => {

@@ -47,10 +47,9 @@ import { rollbackExportOf } from '../../nbd/server/client-gate.ts';
 import type { RollbackReport } from '../../schema/backup.ts';
 import type { LegPlace, MirrorDefinition } from '../../schema/definition.ts';
 import { etcdUriOf } from '../../schema/etcd-uri.ts';
-import { refuseFurtherLoss } from '../../schema/loss.ts';
+import { type Loss, refuseFurtherLoss } from '../../schema/loss.ts';
 import type { MirrorStatus } from '../../schema/status/mirror-status.ts';
 import { readAttachment } from '../../state-dir/attachment-file.ts';
-import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition } from '../../state-dir/definition-file.ts';
 import { BackupFile } from '../../state-dir/health-file.ts';
 import { locateSockets } from '../../state-dir/locate-daemon.ts';
@@ -73,7 +72,14 @@ import { backUp, tellDaemon } from './back-up.ts';
 import { findBackupSource } from './backup-source.ts';
 import { findOtherOwner } from './backup-target.ts';
 import { refuseOtherMachines, whileHeld } from './hold-for-rollback.ts';
-import { cannotRollBack, needlessLeg, type PlannedStart, planStart } from './start-for-rollback.ts';
+import {
+  cannotRollBack,
+  findWaitingClients,
+  lossOfRollback,
+  needlessLeg,
+  type PlannedStart,
+  planStart,
+} from './start-for-rollback.ts';
 
 export interface RollbackRequest extends RestoreWishes {
   /** Null: that of an unfinished rollback, of `backup-to`, or of the last backup. */
@@ -90,6 +96,7 @@ interface Rollback {
   readonly chosen: ChosenBackup;
   readonly record: RestoreWishes & { readonly directory: string; readonly backup: string };
   readonly saves: boolean;
+  readonly losses: Loss;
 }
 
 type Outcome = Pick<
@@ -129,9 +136,10 @@ export async function rollBack(
       (legs?.loss ? `; ${legs.loss}` : '');
     const planned = { mirror: name, backup, at: madeAt, loss: describe(start), dryRun };
     if (dryRun) return { ...planned, savedAs: null, writtenBytes: 0, ...NOTHING_RESTORED };
+    const losses = lossOfRollback(mirror);
     await watcher.confirm(planned.loss);
     const record = { directory: directory.path, backup, at, isPartial };
-    const rollback = { chosen, record, saves: saves === true };
+    const rollback = { chosen, record, saves: saves === true, losses };
     if (start === null) return { ...planned, ...(await direct(mirror, rollback, watcher)) };
     const damage = await verifyChosen(chosen, watcher);
     // A leg may have returned during the verification.
@@ -313,7 +321,7 @@ async function carryOutShared(
   const { paths, name } = mirror;
   const damage = await verifyChosen(rollback.chosen, watcher);
   const writeRecord = (): void => rollbackRecord.write(paths, name, rollback.record);
-  return await whileHeld(mirror, shared, writeRecord, (requireHold) => {
+  return await whileHeld(mirror, shared, rollback.losses, writeRecord, (requireHold) => {
     const wasBegun = findRollback(paths, name) !== null;
     const beforeWriting = (): Promise<void> =>
       requireHold().catch((error: unknown) => {
@@ -411,7 +419,7 @@ function refuseLarger({ backup }: ChosenBackup, name: string, mirrorBytes: numbe
 
 /** `backsUp` null: that is not possible. */
 function describeLoss(
-  { paths }: MirrorAccess,
+  mirror: MirrorAccess,
   { name, uuid, sizeBytes, sectorBytes }: MirrorDefinition,
   chosen: ChosenBackup,
   backsUp: boolean | null,
@@ -420,8 +428,6 @@ function describeLoss(
   const { image } = chosen.backup;
   const fate = backsUp ? 'is backed up first' : 'will be lost';
   const offer = backsUp === false ? ' (--backup-first keeps it)' : '';
-  // The daemon itself refuses a waiting process of this machine after the first write.
-  const waiting = readClients(paths, name)?.clients.filter(({ pid }) => pid === null) ?? [];
   return [
     `${name} gets the data of backup ${chosen.title}, and its present data ${fate}${offer}${describeSectors(chosen, sectorBytes)}`,
     ...chosen.warnings,
@@ -429,7 +435,7 @@ function describeLoss(
     image.header.note.uuid !== uuid && 'the backup is of another mirror',
     image.sizeBytes < sizeBytes &&
       `the backup is smaller, so the last ${formatBytes(sizeBytes - image.sizeBytes)} become zeroes`,
-    ...waiting.map(
+    ...findWaitingClients(mirror).map(
       ({ host }) =>
         `a client on ${host ?? 'this machine'} may still be waiting to reconnect, and must be stopped`,
     ),

@@ -1,6 +1,6 @@
 /**
  * Activates an inactive mirror for a rollback. If it cannot start with its own data, it starts from
- * any leg, as with `--source LEG --yes`, and gets the image files and the log that it lacks.
+ * any leg, as with `--source LEG`, and gets the image files and the log that it lacks.
  */
 
 import { type Advice, command, retry, step } from '../../core/advice.ts';
@@ -24,7 +24,9 @@ import { refuseLegsInUse } from '../../legs/identity/legs-in-use.ts';
 import { findLostLog } from '../../legs/identity/lost-log.ts';
 import { deviceRequests, refuseOverlap } from '../../legs/open-legs.ts';
 import type { LegDefinition, LegPlace, MirrorDefinition } from '../../schema/definition.ts';
-import type { Loss } from '../../schema/loss.ts';
+import { type Loss, lossOf } from '../../schema/loss.ts';
+import type { KnownClient } from '../../schema/waiting-clients.ts';
+import { readClients } from '../../state-dir/clients-file.ts';
 import { readDefinition, writeDefinition } from '../../state-dir/definition-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
@@ -42,6 +44,16 @@ export const cannotRollBack = (
   ...advice: Advice
 ): MirrorError =>
   new MirrorError(code, `cannot roll ${name} back: ${why}`, { mirror: name }, advice);
+
+/** The daemon itself refuses a waiting process of this machine after the first write. */
+export const findWaitingClients = ({ paths, name }: MirrorAccess): readonly KnownClient[] =>
+  readClients(paths, name)?.clients.filter(({ pid }) => pid === null) ?? [];
+
+/** What the question of every rollback names. */
+export const lossOfRollback = (mirror: MirrorAccess): Loss => [
+  lossOf('all-data'),
+  ...(findWaitingClients(mirror).length > 0 ? [lossOf('clients')] : []),
+];
 
 export interface PlannedStart {
   /** Why the mirror cannot start with its own data; null: it can. */
@@ -131,12 +143,13 @@ async function planFromAnyLeg(
         : [],
     ),
   );
-  const flags = ['--source', String(source), '--yes', '--degraded=auto', '--progress=none'];
+  const flags = ['--source', String(source), '--degraded=auto', '--progress=none'];
+  const consent = [...lossOfRollback(mirror), ...lossOfContents(losses)];
   const apply = (): Promise<unknown> => {
     provide(paths, next, moved, files, losses);
-    return startCommand(mirror, 'activate', flags);
+    return startCommand(mirror, 'activate', flags, undefined, consent);
   };
-  return { refusal, loss, losses: lossOfContents(losses), sizeBytes: next.sizeBytes, apply };
+  return { refusal, loss, losses: consent, sizeBytes: next.sizeBytes, apply };
 }
 
 /** Without data, the mirror can neither be resized nor get another leg or log in the usual way. */
