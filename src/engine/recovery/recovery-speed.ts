@@ -13,8 +13,11 @@ import type { ClientLoad } from './client-load.ts';
 import { ClientTurns } from './client-turns.ts';
 
 const BUSY_PARALLEL_SHARE = 1 / 8;
-/** The share of their rate that busy clients may lose. A check is less urgent, and a trim least. */
-const COST_MAX = { recovery: 0.4, check: 0.2, trim: 0.1 };
+/**
+ * The share of their rate that busy clients may lose. A check is less urgent, and a trim least. Part of the
+ * cost falls into the pauses, where it is not measured, so a check needs this value to stay under a fifth.
+ */
+const COST_MAX = { recovery: 0.4, check: 0.15, trim: 0.1 };
 
 export class RecoverySpeed {
   readonly #work: keyof typeof COST_MAX;

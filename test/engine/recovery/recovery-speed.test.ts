@@ -126,7 +126,7 @@ describe.each(['recovery', 'check'] as const)('%s', (work) => {
     expect(mirror.mibPerSecond(client, 5) / alone).toBeLessThan(0.7);
   });
 
-  const [workMin, clientMin] = work === 'recovery' ? [1 / 3, 0.5] : [0.12, 0.75];
+  const [workMin, clientMin] = work === 'recovery' ? [1 / 3, 0.5] : [0.12, 0.8];
 
   test.each([
     [1000, 1],
