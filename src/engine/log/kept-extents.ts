@@ -104,6 +104,11 @@ export class KeptExtents {
     return this.#busyAt.size === 0;
   }
 
+  /** Clients write in many places, so extents are kept, or would be. */
+  get isWanted(): boolean {
+    return this.#areMarksCostly || !this.isEmpty;
+  }
+
   /** Where the regions that are `clean` are marked. Beside a lagging leg, no kept region is in sync. */
   get keptRanges(): ByteRanges {
     if (this.#keptWithout !== NO_LEGS) return [];

@@ -347,8 +347,8 @@ export class WritePath {
       const epoch =
         regionHash.beginWrite(region) ?? regionHash.recordMark(region, log.mark(region));
       piece.epoch = Math.max(piece.epoch, epoch);
-      // Claims all over the mirror would end the kept extents of all nodes.
-      if (syncMap.behindLegs(region) !== NO_LEGS && kept.isEmpty)
+      // Copies all over the mirror would complete no extent, and their claims would end those of other nodes.
+      if (syncMap.behindLegs(region) !== NO_LEGS && !kept.isWanted)
         this.#scheduler.prioritize(region);
     }
   }

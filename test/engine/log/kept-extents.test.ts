@@ -116,6 +116,13 @@ test('during a rebuild, extents are kept in the part that is copied', () => {
   expect(trust.stored.intact[1]).toEqual([{ offset: 0, length: 600 * REGION_BYTES }]);
 });
 
+test('beside many scattered writes, a rebuild copies in order, so that it completes extents', () => {
+  const mirror = rebuild(100);
+  for (let region = 0; region < 20; region += 1) mirror.write(region, region * 4 * REGION_BYTES, 512);
+  mirror.write(20, 900 * REGION_BYTES, 512).endAll();
+  expect(mirror.feed({ kind: 'resumeRecovery' }).tick(1).inFlight.join()).toMatch(/^copy 100\b/);
+});
+
 test('an extent is released when the leg that is being rebuilt misses a write in it', () => {
   const mirror = scatter(rebuild(600));
   mirror.engine.state.trust.missWrite(3, 0b10);
