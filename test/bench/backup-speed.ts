@@ -53,10 +53,12 @@ async function setUp(servers: Servers, sizeMib: number) {
     execa(MIRRORCTL, [...line.split(' '), '--state-dir', at('m')], { cwd: at('.') });
   const [[port], keys] = [await freePorts(1), writeKeys(at('.'))];
   makeLegs(['a', 'b', 'q'].map(at), sizeMib, 1);
-  await run('create m a b --no-checksums --nosync --yes');
+  await run('create m a b --nosync --yes');
   await run(`set m backups=on backup-listen=tcp:127.0.0.1:${port} tls-psk=${keys}`);
   const activate = () => servers.serve('m', 'm', ['activate', 'm']);
   const [served, link] = [await activate(), await startSlowLink(port)];
+  // The check that computes the checksums would otherwise run beside the first measurements.
+  await run('check m');
   await run('backup create m backups');
   return {
     ...{ at, run, sizeMib, activate, served, link },

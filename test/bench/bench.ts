@@ -14,6 +14,7 @@
  *   backups     increments, views and restores against qemu's; a link of 50 ms and 100 Mbit/s
  *   silence     how long clients wait for a server that is stopped or killed
  *   recovery    a whole recovery against dd; one after a crash, with checksums
+ *   rebuild     a whole rebuild of 16 GiB beside a writer, and what it costs that writer
  *   busy-recovery     one after a crash against a rebuild, both beside a writer
  *   direct-recovery   a whole recovery with direct I/O
  *   remote-recovery   the same to a leg behind qemu-nbd, against nbdcopy
@@ -36,7 +37,7 @@
  * Run it on a machine without other load; otherwise it warns that the figures are not reliable.
  * Requires fio; servers that are not installed are skipped with a message. `--quick` runs one short
  * round. `--seconds N` sets the time of each server in a round, and `--only PATTERN` selects loads by their names.
- * With `--against COMMAND`, `disk`, `kernel`, `cluster`, `idle`, `idle-cluster`, `postgres`, `matrix`, `tracking`, `recovery`, `busy-recovery`, `thin` and `screen` also run that build of mirrorctl.
+ * With `--against COMMAND`, `disk`, `kernel`, `cluster`, `idle`, `idle-cluster`, `postgres`, `matrix`, `tracking`, `recovery`, `rebuild`, `busy-recovery`, `thin` and `screen` also run that build of mirrorctl.
  * All builds run on the Node.js of this command, or on $MIRRORCTL_NODE.
  *
  * `disk` needs 24 GiB in $TMPDIR, and `postgres` 15. They also take:
@@ -74,6 +75,7 @@ import { benchKernelMirrors, listMirrors, SCENES } from './kernel/kernel-mirrors
 import { benchMatrix, MATRICES } from './nbd-matrix.ts';
 import { watchOtherLoad } from './other-load.ts';
 import { benchPostgres } from './postgres.ts';
+import { benchRebuild } from './rebuild-beside-client.ts';
 import { benchRecoveryBesideWriter } from './recovery-beside-writer.ts';
 import { benchRecoveryPace } from './recovery-pace.ts';
 import {
@@ -180,6 +182,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<string> | Promise<void>>> 
       await benchRecovery({ rounds, legMib: quick ? 512 : 4096, parents, against }),
       await benchCrashRecovery(rounds, quick ? 512 : 2048, parents, against),
     ].join('\n\n'),
+  rebuild: () => benchRebuild(rounds, quick ? 2048 : 16_384, tmpdir(), against),
   'busy-recovery': () => benchRecoveryBesideWriter(rounds, tmpdir(), local.only, against),
   'direct-recovery': () =>
     benchDirectRecovery({ rounds, legMib: quick ? 512 : 2048, parents: [tmpdir()] }),

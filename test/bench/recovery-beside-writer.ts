@@ -5,7 +5,6 @@
 
 import { rmSync, truncateSync } from 'node:fs';
 import path from 'node:path';
-import { withChosenChecksums } from '../chosen-checksums.ts';
 import { withRange } from './contenders.ts';
 import { RANDOM_WRITES, runFio } from './fio.ts';
 import { ask, CLIENT_MS, recover } from './recovery-pace.ts';
@@ -31,7 +30,7 @@ interface Variant {
 
 const VARIANTS: readonly Variant[] = [
   { name: 'default settings', legCount: 2, flags: [], measure: measureRound },
-  { name: 'checksums', legCount: 2, flags: ['--checksums'], measure: measureRound },
+  { name: 'no checksums', legCount: 2, flags: ['--no-checksums'], measure: measureRound },
   { name: 'three legs', legCount: 3, flags: [], measure: measureRound },
   { name: 'regions of 8 MiB', legCount: 2, flags: ['--region-size', '8M'], measure: measureRound },
   {
@@ -132,16 +131,7 @@ async function measureRound(
   places = subject.legs,
 ): Promise<Round> {
   const { program, state } = subject;
-  runBuild(
-    program,
-    state,
-    'create',
-    'm',
-    ...places,
-    '--yes',
-    '--plain',
-    ...withChosenChecksums(flags),
-  );
+  runBuild(program, state, 'create', 'm', ...places, '--yes', '--plain', ...flags);
   const rebuild = await whileActive(subject, 'SIGKILL', async () => {
     const rates = await recoverBesideWriter(state);
     runBuild(program, state, 'wait', 'm', '--until', 'in-sync');

@@ -118,7 +118,8 @@ test('during a rebuild, extents are kept in the part that is copied', () => {
 
 test('beside many scattered writes, a rebuild copies in order, so that it completes extents', () => {
   const mirror = rebuild(100);
-  for (let region = 0; region < 20; region += 1) mirror.write(region, region * 4 * REGION_BYTES, 512);
+  for (let region = 0; region < 20; region += 1)
+    mirror.write(region, region * 4 * REGION_BYTES, 512);
   mirror.write(20, 900 * REGION_BYTES, 512).endAll();
   expect(mirror.feed({ kind: 'resumeRecovery' }).tick(1).inFlight.join()).toMatch(/^copy 100\b/);
 });
