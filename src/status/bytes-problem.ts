@@ -30,15 +30,11 @@ export const actionToBringBack = (name: string, leg: string): Step =>
 
 /**
  * `toAsk`: a step for each leg that may still have the bytes. Unlike `recovery skip`, `dd` asks nothing, and
- * its zeroes reach those legs too. So it is advised only if there is none.
+ * its zeroes reach those legs too. So it is advised only if there is none, and only for `lost`.
  */
-export function actionForUnreadable(
-  mirror: NamedMirror,
-  ranges: ByteRanges,
-  toAsk: Advice,
-): Advice {
+export function actionForUnreadable(mirror: NamedMirror, lost: ByteRanges, toAsk: Advice): Advice {
   if (mirror.log.type !== 'etcd') return [...actionToWrite(toAsk), actionToSkip(mirror.name)];
-  return [...actionToWrite(toAsk), ...(toAsk.length === 0 ? actionToZero(ranges) : [])];
+  return [...actionToWrite(toAsk), ...(toAsk.length === 0 ? actionToZero(lost) : [])];
 }
 
 /** For a caller that does not know all legs that may have the bytes. `toAsk`: the steps for those it knows. */

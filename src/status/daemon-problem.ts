@@ -4,9 +4,10 @@ import { type Advice, type Attention, command, step } from '../core/advice.ts';
 import { restartWith } from '../core/operation.ts';
 import { RELEASE } from '../core/release.ts';
 import { describeAdvice } from '../schema/status/advice-step.ts';
-import type { ObservedStatus } from '../schema/status/mirror-status.ts';
+import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
 import type { Verdict } from '../schema/status/verdict.ts';
 import type { DaemonProcess } from '../state-dir/mirror-lock.ts';
+import { admit } from './admit.ts';
 import { firstStep, withNews } from './verdict/verdict-words.ts';
 
 /** `lacksLegs`: the process may have the only copy, in files that were deleted. */
@@ -35,21 +36,24 @@ export function actionForSilentDaemon(
 }
 
 /** A daemon keeps running its own release after an upgrade. Null: it is the installed one, or on another machine. */
-export function findOldDaemon({
-  name,
-  pid,
-  daemonRelease,
-  service,
-  readOnly,
-}: ObservedStatus): Attention | null {
+export function findOldDaemon(status: ObservedStatus): Attention | null {
+  const { name, pid, daemonRelease, service, readOnly } = status;
   if (daemonRelease === undefined || pid === null) return null;
   const restart =
     service === null ? restartWith(name, { readOnly }) : [command`systemctl restart ${service}`];
   return {
     status: `the daemon still runs mirrorctl ${daemonRelease}, but ${RELEASE} is installed`,
-    action: [step('to restart it: ', ...restart)],
+    action: [
+      mayEndDaemon(status)
+        ? step('to restart it: ', ...restart)
+        : step('do not restart it yet, because it may have the only copy of some data'),
+    ],
   };
 }
+
+/** Asks the rule of `deactivate`. An older daemon may not know that a deleted leg is needed, so any counts. */
+export const mayEndDaemon = (status: MirrorStatus): boolean =>
+  admit('deactivate', status).answer === 'allow' && !status.legs.some(({ usesOld }) => usesOld);
 
 /** The store does not know that an activation waits on this machine, or that the mirror should be active. */
 export function verdictWithoutDaemon(status: ObservedStatus): Verdict {

@@ -173,7 +173,9 @@ export function unreadableAttention(seen: ActiveObservation): Attention {
     ([leg]) => staleBytesOn(seen, leg).length > 0,
   );
   toAsk.push(...stale.map(([leg]) => actionToTakeStale(definition.name, leg)));
-  const actions = [actionForUnreadable(definition, unreadable, toAsk)];
+  // No record says how far a new leg had got before it missed a write, so it may have these bytes.
+  const isOnStaleLeg = engine.staleBytes.some((bytes) => bytes.length > 0);
+  const actions = [actionForUnreadable(definition, isOnStaleLeg ? [] : unreadable, toAsk)];
   if (isDamaged || healingStopped) actions.push(adviseOnDamage(damage)?.action ?? []);
   const ways = new Map(actions.flat().map((way) => [formatStep(way), way]));
   const unasked = formatFailing(failing.map(({ path }) => path));
@@ -189,17 +191,22 @@ const actionWhenMended = (place: LegPlace): Step =>
 export function deletedAttention(seen: ActiveObservation): ProblemText {
   const { definition, engine, targets, readOnly, exports } = seen;
   const { legs } = definition;
-  const isLegLeft = engine.inSync.some((leg) => targets[leg]?.isDeleted !== true);
+  const left = engine.inSync.filter((leg) => targets[leg]?.isDeleted !== true);
+  const isLegLeft = left.length > 0;
   const status = isLegLeft
-    ? 'some data is good only on a deleted leg; it is lost when the daemon ends'
+    ? 'some data may be good only on a deleted leg; it is lost when the daemon ends'
     : 'all legs that are in sync were deleted; the data is lost when the daemon ends';
-  const headline = isLegLeft ? 'The last good copy was deleted' : undefined;
   if (readOnly || isLegLeft) {
-    const [what, words] = readOnly
-      ? ['copy its data', command`nbdcopy ${exports[0] ?? ''} FILE`]
-      : ['repair the other leg', commandTo.check(definition.name, { repair: true })];
-    const sentence = `keep the mirror active, and ${what}`;
-    return { status, headline, step: sentence, action: [step(`${sentence}: `, words)] };
+    const ways = readOnly
+      ? [step('copy its data: ', command`nbdcopy ${exports[0] ?? ''} FILE`)]
+      : waysToSaveDeleted(seen, left);
+    const [first = step(''), ...rest] = ways;
+    return {
+      status,
+      headline: isLegLeft ? 'A needed copy was deleted' : undefined,
+      step: 'keep the mirror active, and save its data',
+      action: [...prefixed('keep the mirror active, and ', [first]), ...rest],
+    };
   }
   const [index = 0] = engine.inSync;
   const isCopying = engine.inSync.some((leg) => legs[leg]?.stage === 'leaving');
@@ -208,6 +215,25 @@ export function deletedAttention(seen: ActiveObservation): ProblemText {
     ? [step('until it is copied: ', commandToAwaitCopy(definition, online))]
     : [step('and copy it: ', commandToReplace(placeOf(definition, index, engine)))];
   return { status, action: prefixed('keep the mirror active ', next) };
+}
+
+/** `left`: the legs that are in sync, and still have their files. */
+function waysToSaveDeleted(seen: ActiveObservation, left: readonly number[]): Advice {
+  const { definition, engine, targets, pid } = seen;
+  const { name, legs } = definition;
+  const deleted = targets.findIndex(({ isDeleted }) => isDeleted);
+  const isDamaged = left
+    .flatMap((leg) => engine.legs[leg]?.damage ?? [])
+    .every((damage) => namesBytes(damage) || isWidelyCorrupt(damage));
+  // Only checksums can prove the blocks of a stale leg, or decide a mismatch.
+  const isSource = engine.inSync.includes(legIndex(deleted)) && engine.differingRegions === 0;
+  const canRepair = isDamaged && (engine.sums !== null || isSource);
+  return [
+    ...(canRepair ? [step('repair the other leg: ', commandTo.check(name, { repair: true }))] : []),
+    step(`copy the deleted file from /proc/${pid}/fd`),
+    ...(engine.differingRegions > 0 ? [actionToChooseLeg(name)] : []),
+    actionToGiveUp(name, wordForLeg(legs, deleted)),
+  ];
 }
 
 /** Names the worst leg of an active mirror. Null: no leg needs an action. */

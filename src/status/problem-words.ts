@@ -187,7 +187,7 @@ export const PROBLEM_WORDS: Readonly<Record<ProblemId, ProblemWords>> = {
   },
   'legs-deleted': {
     meaning:
-      'The last good copy of some or all data was deleted, so it is lost when the daemon ends.',
+      'A deleted leg may be the last good copy of some or all data, and is lost when the daemon ends.',
     headline: 'All complete legs were deleted',
     step: 'keep the mirror active, and replace a leg',
     describe: ofDaemon(deletedAttention),

@@ -5,6 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { RELEASE } from '../../src/core/release.ts';
 import type { MirrorStatus } from '../../src/schema/status/mirror-status.ts';
 import { EtcdCluster, noEtcd } from '../cluster/etcd-cluster.ts';
 import { MIRRORCTL, type Ran, ScratchMirror } from '../end-to-end/support/scratch-mirror.ts';
@@ -118,6 +119,9 @@ async function controlDaemon(daemon: string, commands: string): Promise<void> {
   const before = newMachine(daemon);
   await startMirror(before, 'a.img', 'b.img');
   const machine = before.with(commands);
+  const [running] = /\d+\.\d+\.\d+/.exec(await before.do('--version')) ?? [];
+  const notice = `the daemon still runs mirrorctl ${running}, but ${RELEASE} is installed`;
+  expect((await machine.do('status', 'm')).includes(notice)).toBe(running !== RELEASE);
   await machine.do('leg', 'fail', 'm', '0');
   await machine.write(LAST_WRITE.offset, LAST_WRITE.data);
   await expect

@@ -61,14 +61,14 @@ export const ENTRIES: Readonly<Record<string, Entry>> = {
       'Bring back an offline or failed leg, or write the bytes from a backup and run a check. `mirrorctl recovery skip m0` [gives them up](repairing.md#bad-sectors), or with `--from` takes them from a leg that is behind.',
   },
   'legs-deleted': {
-    says: ['The last good copy was deleted'],
+    says: ['A needed copy was deleted'],
     remedy:
-      '**Keep the mirror active.** Run `mirrorctl leg replace m0 LEG NEW`, then `mirrorctl wait m0 --until in-sync`. If a corrupt leg is left, run `mirrorctl check m0 --repair` first. From a read-only mirror, copy the data with `nbdcopy`.',
+      '**Keep the mirror active.** Run `mirrorctl leg replace m0 LEG NEW`, then `mirrorctl wait m0 --until in-sync`. If a corrupt leg is left, run `mirrorctl check m0 --repair` first. If the deleted leg is stale or differs, copy its file from `/proc/PID/fd` before you remove it. From a read-only mirror, copy the data with `nbdcopy`.',
   },
   'leg-failed': {
-    says: ['LEG is gone', 'LEG is away', 'LEG is offline', 'LEG is full'],
+    says: ['LEG is gone', 'LEG is away', 'LEG is offline', 'LEG is full', 'LEG has shrunk'],
     remedy:
-      'For a dead disk, run `mirrorctl leg replace m0 LEG NEW`. One that is away [returns by itself](changing.md#a-cable-was-loose) when it is plugged in. Otherwise remove the cause, such as a stopped leg server or [a mount](legs.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
+      'For a disk that is dead or too small, run `mirrorctl leg replace m0 LEG NEW`. One that is away [returns by itself](changing.md#a-cable-was-loose) when it is plugged in. Otherwise remove the cause, such as a stopped leg server or [a mount](legs.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
   },
   'leg-unusable': {
     says: ['LEG has shrunk', 'LEG was changed from outside'],
