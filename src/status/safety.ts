@@ -45,10 +45,9 @@ export type Safety =
   | {
       readonly safety: 'safe';
       readonly legs: readonly number[];
-      /** See `Verdict`. */
+      /** See `Verdict` for these two. */
       readonly affectedBytes?: number | undefined;
-      /** Corruption was found, and no complete check has followed. */
-      readonly isUnchecked?: boolean;
+      readonly unchecked?: boolean | undefined;
     }
   | { readonly safety: 'at-risk'; readonly cause: RiskCause }
   | { readonly safety: 'lost'; readonly bytes: number }
@@ -175,7 +174,8 @@ function judgeCompleteLegs(seen: Observation): Safety {
   if (confirmed.length === 0) return NOT_KNOWN;
   const { bytes } = findWeakestBytes(seen);
   const affectedBytes = bytes < seen.definition.sizeBytes ? bytes : undefined;
-  return { safety: 'safe', legs: confirmed, affectedBytes, isUnchecked: awaitsFullCheck(seen) };
+  const unchecked = awaitsFullCheck(seen) || undefined;
+  return { safety: 'safe', legs: confirmed, affectedBytes, unchecked };
 }
 
 /** A leg that only waits to be compared after a crash lacks none. */

@@ -1,17 +1,20 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { command, step } from '../../src/core/advice.ts';
 import { widthOf } from '../../src/core/text-width.ts';
 import { shortLegNames } from '../../src/schema/leg-names.ts';
 import { describeAdvice } from '../../src/schema/status/advice-step.ts';
+import { buildStatus } from '../../src/status/build-status.ts';
 import { chooseStep, RISKS } from '../../src/status/present.ts';
 import { PROBLEM_WORDS } from '../../src/status/problem-words.ts';
 import {
   NOT_KNOWN,
   STEP_COLUMNS_MAX,
   TEXT_COLUMNS_MAX,
+  withNews,
   wordVerdict,
 } from '../../src/status/verdict/verdict-words.ts';
 import { IS_SAMPLE } from '../sample.ts';
+import { observe, SCENES } from './problem-scenes.ts';
 
 const legsAt = (paths: readonly string[]) => paths.map((path) => ({ path, offsetBytes: 0 }));
 const nine = (pathOf: (leg: number) => string) =>
@@ -85,4 +88,25 @@ test.each([
 test('legs on one device are told apart by their offsets', () => {
   const legs = [0, 4096].map((offsetBytes) => ({ path: '/dev/sdb', offsetBytes }));
   expect(shortLegNames(legs)).toEqual(['sdb@0', 'sdb@4096']);
+});
+
+describe('between corruption and the next full check', () => {
+  const corruption = (facts) => {
+    facts.checkSchedule = { corruptionFoundAt: '2027-01-01T00:00:00Z', ...facts.checkSchedule };
+  };
+
+  test.each(Object.keys(SCENES.active))('%s gives no all-clear', (id) => {
+    const { text } = buildStatus(observe('active', id, corruption)).verdict;
+    expect(text).not.toContain('All data is safe');
+    expect(widthOf(text), text).toBeLessThanOrEqual(TEXT_COLUMNS_MAX);
+  });
+
+  test('news of this machine gives none either', () => {
+    const status = buildStatus(observe('inactive', corruption));
+    const news = { problem: null, headline: 'The daemon is not running', step: '' };
+    expect(withNews(status, news)).toMatchObject({
+      unchecked: true,
+      text: 'The daemon is not running. No full check since corruption was found.',
+    });
+  });
 });

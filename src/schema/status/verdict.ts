@@ -4,7 +4,16 @@
  */
 
 import type { Reader, ValueOf } from '../../core/json-reader.ts';
-import { count, listOf, nullable, object, oneOf, optional, text } from '../../core/json-reader.ts';
+import {
+  count,
+  flag,
+  listOf,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  text,
+} from '../../core/json-reader.ts';
 
 const stored = object({
   /**
@@ -20,6 +29,8 @@ const stored = object({
   copies: nullable(count),
   /** Damage has left only so many bytes with `copies`, and all others have more. Otherwise absent. */
   affectedBytes: optional(count),
+  /** Corruption was found, and no complete check has followed. Otherwise absent. */
+  unchecked: optional(flag),
   /** The id of the problem that `text` names; null: none. */
   problem: nullable(text),
   /** The index of the leg that this problem concerns; null: none. */
@@ -31,7 +42,7 @@ const stored = object({
   /** The first thing to do; empty if there is no problem. */
   step: text,
 });
-export type Verdict = Omit<ValueOf<typeof stored>, 'affectedBytes'> &
-  Partial<Pick<ValueOf<typeof stored>, 'affectedBytes'>>;
+export type Verdict = Omit<ValueOf<typeof stored>, 'affectedBytes' | 'unchecked'> &
+  Partial<Pick<ValueOf<typeof stored>, 'affectedBytes' | 'unchecked'>>;
 
 export const verdict: Reader<Verdict> = stored;

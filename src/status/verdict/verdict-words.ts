@@ -20,7 +20,7 @@ export type SafetyWords = Pick<Verdict, 'copies'> &
         readonly safety: 'safe';
         readonly legs: readonly number[];
         readonly affectedBytes?: number | undefined;
-        readonly isUnchecked?: boolean;
+        readonly unchecked?: boolean | undefined;
       }
     | { readonly safety: 'at-risk' | 'lost' | 'unknown'; readonly sentence: string }
   );
@@ -74,18 +74,19 @@ export function wordVerdict(news: News, found: SafetyWords, legs: Legs): Verdict
   const choices = [word(names, names), word(ends, ends), word(names, null), word(ends, null)];
   const fitting = choices.find((one) => widthOf(one.text) <= TEXT_COLUMNS_MAX) ?? word([], null);
   const { safety, copies } = found;
-  const { legs: safe = [], affectedBytes } = found.safety === 'safe' ? found : {};
-  return { safety, legs: safe, copies, affectedBytes, problem, leg, ...fitting, step };
+  const { legs: safe = [], affectedBytes, unchecked } = found.safety === 'safe' ? found : {};
+  return { safety, legs: safe, copies, affectedBytes, unchecked, problem, leg, ...fitting, step };
 }
 
 /** With these problems, there may never have been a second copy. */
 const IS_BEING_COPIED: readonly (string | null)[] = ['out-of-sync', 'copy-planned', 'core-log'];
 
-/** There is no all-clear between corruption and the next full check. Null: other news is more important. */
+/** There is no all-clear between corruption and the next full check. Null: a lost copy is more important. */
 function wordUnchecked(found: SafetyWords, problem: string | null): string | null {
-  if (found.safety !== 'safe' || !found.isUnchecked) return null;
+  if (found.safety !== 'safe' || !found.unchecked) return null;
   if (problem === 'blocks-healed') return 'The rest is not checked yet.';
-  return problem === null ? 'No full check has run since corruption was found.' : null;
+  const hasLostCopy = problem !== null && (found.copies ?? found.legs.length) === 1;
+  return hasLostCopy ? null : 'No full check since corruption was found.';
 }
 
 /** The word "safe" needs two copies. `names`: of all legs; null: none is named. */
@@ -116,9 +117,9 @@ export function withNews(
   status: { readonly verdict: Verdict; readonly legs: Legs },
   news: News,
 ): Verdict {
-  const { safety, legs, copies, affectedBytes } = status.verdict;
+  const { safety, legs, copies, affectedBytes, unchecked } = status.verdict;
   return safety === 'safe'
-    ? wordVerdict(news, { safety, legs, copies, affectedBytes }, status.legs)
+    ? wordVerdict(news, { safety, legs, copies, affectedBytes, unchecked }, status.legs)
     : status.verdict;
 }
 

@@ -31,6 +31,7 @@ and \`legs\` lists those legs. Damage that no read or check has met does not cou
 that is not known. \`status\` says "All data is safe" only from two copies on. If damage has cost a
 copy of only some bytes, \`verdict.affectedBytes\` says how many. A leg with
 [widespread corruption](repairing.md#when-a-block-is-damaged) is no copy of any byte.
+\`verdict.unchecked\` is \`true\` from the time that corruption is found until a full check has run.
 
 \`advice\` lists the steps of \`attention.action\`. Each has \`commands\`, as lists of unquoted words, in
 which \`{"placeholder": "NEW"}\` stands for a value that the user supplies. Most steps are
