@@ -330,10 +330,11 @@ async function print(
   flags: Flags,
 ): Promise<void> {
   const { name } = mirror;
-  const lines = formatCheck(name, report, check.hasChecksums);
+  const allowWrites = await check.stepToAllowWrites();
+  const lines = formatCheck(name, report, { hasSums: check.hasChecksums, allowWrites });
   if (report.repairs && report.differing.length > 0 && !check.hasChecksums)
     lines.push(...actionsToGetSums(check.definition).map(formatStep));
-  const pause = report.differing.length > 0 ? planPause(mirror) : null;
+  const pause = report.differing.length > 0 && allowWrites === null ? planPause(mirror) : null;
   if (pause !== null) {
     lines.push(formatStep(step('before a repair with --from: ', ...pause.before)));
     lines.push(formatStep(step('afterwards: ', ...pause.after)));

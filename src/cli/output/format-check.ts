@@ -8,7 +8,7 @@
  * The columns of the legs show the first digits of the SHA-256 of these bytes.
  */
 
-import { command, formatStep, step } from '../../core/advice.ts';
+import { command, formatStep, type Step, step } from '../../core/advice.ts';
 import { printable } from '../../core/printable.ts';
 import { formatBytes, formatCount, formatDuration, formatRegions } from '../../core/sizes.ts';
 import type {
@@ -36,12 +36,19 @@ const HASH_DIGITS = 12;
 const ENDED = ', but no mismatch is left';
 const OBSTACLES = { recovery: 'the resync', leg: 'a second leg' } as const;
 
-/** `hasSums`: without checksums, a repair cannot heal the damage that the report lists. */
-export function formatCheck(name: string, report: CheckReport, hasSums: boolean): string[] {
+interface Repairs {
+  /** Without checksums, a repair cannot heal the damage that the report lists. */
+  readonly hasSums: boolean;
+  /** For a read-only mirror, this takes the place of all advice to repair. */
+  readonly allowWrites: Step | null;
+}
+
+export function formatCheck(name: string, report: CheckReport, repairs: Repairs): string[] {
   return [
     `${name}: ${summaryOf(report)}`,
     ...findingLines(report),
-    ...remarkLines(name, report, hasSums),
+    ...remarkLines(name, report),
+    ...adviceLines(name, report, repairs),
   ];
 }
 
@@ -180,13 +187,9 @@ function adviseOnDamage(name: string, mayRepair: boolean): string {
   return mayRepair ? `unless you have changed a leg yourself, ${action}` : action;
 }
 
-function remarkLines(name: string, report: CheckReport, hasSums: boolean): string[] {
+function remarkLines(name: string, report: CheckReport): string[] {
   const { tally, findings, legs } = report;
-  const left = unrepairedIn(report);
-  const ofDamage =
-    left.length === 0 ? [] : [adviseOnDamage(name, hasSums && mayRepairHelp(report))];
-  if (legs.length === 1)
-    return tally.compared === 0 ? [`${name} has ${formatOneLeg(name)}`] : ofDamage;
+  if (legs.length === 1) return tally.compared === 0 ? [`${name} has ${formatOneLeg(name)}`] : [];
   const mismatches = countMismatches(report);
   const unlisted = mismatches - findings.filter(({ repaired }) => !repaired).length;
   return [
@@ -207,9 +210,16 @@ function remarkLines(name: string, report: CheckReport, hasSums: boolean): strin
     ...(unlisted > 0
       ? [`mismatches of earlier checks, not listed: ${formatRegions(unlisted)}`]
       : []),
-    ...ofDamage,
-    ...(mismatches > 0 && left.length === 0 ? adviseOnMismatches(name, report) : []),
   ];
+}
+
+function adviceLines(name: string, report: CheckReport, repairs: Repairs): string[] {
+  const { hasSums, allowWrites } = repairs;
+  const isDamaged = unrepairedIn(report).length > 0;
+  if (!isDamaged && countMismatches(report) === 0) return [];
+  if (allowWrites !== null) return [formatStep(allowWrites)];
+  if (isDamaged) return [adviseOnDamage(name, hasSums && mayRepairHelp(report))];
+  return report.legs.length === 1 ? [] : adviseOnMismatches(name, report);
 }
 
 /** False also if the report is that of a repair, which has tried it. */

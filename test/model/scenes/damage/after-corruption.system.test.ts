@@ -61,6 +61,21 @@ describe('a read finds a corrupt block', () => {
     expect(stdout).not.toContain('paused');
   });
 
+  test.each(['active', 'inactive'])('an %s read-only mirror is not repaired', async (state) => {
+    const { mirror } = await corruptMirror();
+    await mirror.do('deactivate', 'm', '--yes');
+    await mirror.do('set', 'm', 'read-only=on');
+    if (state === 'active') await mirror.activate();
+    const { stdout } = await mirror.run('check', 'm');
+    expect(stdout).toMatch(/allow writes first: .*mirrorctl activate m --read-write --detach/);
+    expect(stdout).not.toContain('--repair');
+    for (const words of [[], ['--from', '1'], ['--dry-run']]) {
+      const { stderr } = await mirror.run('check', 'm', '--repair', ...words);
+      expect(stderr).toContain('read-only');
+      expect(stderr).not.toContain('CONFIRMATION_NEEDED');
+    }
+  });
+
   test('with check-every=off, status advises the check instead', async () => {
     const { mirror } = await corruptMirror('check-every=off');
     await pass(20_000);
@@ -69,7 +84,7 @@ describe('a read finds a corrupt block', () => {
     expect(await mirror.do('events', 'm')).not.toContain('all legs are in sync');
     await mirror.do('acknowledge', 'm');
     await mirror.do('deactivate', 'm', '--yes');
-    expect((await mirror.status()).verdict.text).toContain('No full check has run since');
+    expect((await mirror.status()).verdict.text).toContain('No full check since');
     await mirror.run('check', 'm');
     expect((await mirror.status()).checkSchedule?.corruptionFoundAt).toBeUndefined();
   });
