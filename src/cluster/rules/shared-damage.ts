@@ -9,6 +9,7 @@ import { type ByteRanges, NO_BYTES, withoutBytes } from '../../core/byte-ranges.
 import { readJson } from '../../core/json-reader.ts';
 import type { Trust } from '../../engine/trust/trust.ts';
 import {
+  isWidelyCorrupt,
   type LegDamage,
   legDamage,
   mayVerify,
@@ -27,7 +28,7 @@ import { all, ask, find, isAsIn, key } from './transaction.ts';
 
 export const RECORDS = all('damage/');
 
-/** A shared mirror has no checksums of its own, so these lists are all that its records of damage contain. */
+/** Besides these lists, the nodes share `failedBlocks` once it shows widespread corruption. */
 const LISTS = [
   ['suspect', withSuspect],
   ['wrong', withWrong],
@@ -68,18 +69,32 @@ function isSame(one: LegDamage, other: LegDamage = NO_DAMAGE): boolean {
   const haveSameBytes = (ranges: ByteRanges, others: ByteRanges): boolean =>
     ranges === others ||
     withoutBytes(ranges, others).length + withoutBytes(others, ranges).length === 0;
-  return LISTS.every(([list]) => haveSameBytes(listOf(one, list), listOf(other, list)));
+  return (
+    isWidelyCorrupt(one) === isWidelyCorrupt(other) &&
+    LISTS.every(([list]) => haveSameBytes(listOf(one, list), listOf(other, list)))
+  );
 }
 
 /** A three-way merge: applies to `theirs` what has changed from `base` to `mine`. */
 export function mergeDamage(base: LegDamage, mine: LegDamage, theirs: LegDamage): LegDamage {
   if (isSame(theirs, base)) return mine;
-  if (isSame(mine, base)) return theirs;
-  return LISTS.reduce<LegDamage>((merged, [list, add]) => {
-    const [before, own] = [listOf(base, list), listOf(mine, list)];
-    const kept = withoutBytes(listOf(theirs, list), withoutBytes(before, own));
-    return add(add(merged, kept), withoutBytes(own, before));
-  }, NO_DAMAGE);
+  const failedBlocks = mergeCounts(base, mine, theirs);
+  if (isSame(mine, base))
+    return failedBlocks === theirs.failedBlocks ? theirs : { ...theirs, failedBlocks };
+  return LISTS.reduce<LegDamage>(
+    (merged, [list, add]) => {
+      const [before, own] = [listOf(base, list), listOf(mine, list)];
+      const kept = withoutBytes(listOf(theirs, list), withoutBytes(before, own));
+      return add(add(merged, kept), withoutBytes(own, before));
+    },
+    { ...NO_DAMAGE, failedBlocks },
+  );
+}
+
+/** A full check on either node ends widespread corruption. */
+function mergeCounts(base: LegDamage, mine: LegDamage, theirs: LegDamage): number {
+  const isEnded = isWidelyCorrupt(base) && !(isWidelyCorrupt(mine) && isWidelyCorrupt(theirs));
+  return (isEnded ? Math.min : Math.max)(mine.failedBlocks, theirs.failedBlocks);
 }
 
 type Records = Pick<Trust, 'damage' | 'learnDamage'>;
@@ -150,8 +165,11 @@ export class SharedDamage {
    * is unverified, where the leg may have the only good version.
    */
   #toStore(leg: number): LegDamage | undefined {
-    const own = this.#engine?.damage.records[leg];
-    if (own?.unexplained === undefined) return own;
+    const record = this.#engine?.damage.records[leg];
+    if (record === undefined) return undefined;
+    // A smaller count stays on its node, so that the key ends with the damage.
+    const own = isWidelyCorrupt(record) ? record : { ...record, failedBlocks: 0 };
+    if (own.unexplained === undefined) return own;
     const added = withoutBytes(own.unexplained, this.stored[leg]?.unexplained ?? NO_BYTES);
     return withoutNote(own, 'unexplained', withoutBytes(added, mayVerify(own)));
   }

@@ -585,10 +585,10 @@ export class CheckPath {
     return repairs;
   }
 
-  /** Checksums count corrupt blocks themselves, and a shared log does not store the count. */
+  /** Checksums count corrupt blocks themselves. */
   #countOverwritten({ offset, length, hashes }: RegionDifference): void {
-    const { sums, damage, log } = this.#state;
-    if (sums !== null || log.traits.hasOtherWriters) return;
+    const { sums, damage } = this.#state;
+    if (sums !== null) return;
     const good = hashes.find(({ leg }) => leg === this.#request?.repairFrom)?.sha256;
     const bad = hashes.flatMap(({ leg, sha256 }) => (sha256 === good ? [] : leg));
     damage.countOverwritten({ offset, length }, maskOfLegs(bad));

@@ -92,7 +92,6 @@ function recordRejection(
   const current = intersection(maskOf(source), syncMap.currentLegs(job.region));
   if (current === NO_LEGS) return;
   job.rejected.add(range, source);
-  // Without sums of the mirror, no `check --repair` could heal what is left after a stop.
   if (sums === null) damage.countRejected(range, source);
   else damage.countErrors(range, current);
   damage.removeUnreadable(range, current);

@@ -188,10 +188,10 @@ export class KnownDamage {
     return this.#records !== before;
   }
 
-  /** Like `countErrors`, but these blocks never stop the healing. */
+  /** Like `countErrors`, for a block that the server of the leg has rejected. */
   countRejected(range: ByteRange, leg: LegIndex): void {
     const [counts, damage] = [this.#countsOf(leg), this.of(leg)];
-    counts.errors += this.#countNewBlocks(range, damage);
+    this.countErrors(range, maskOf(leg));
     counts.rejected = withBytes(commonBytes(counts.rejected, damage.wrong), [range]);
   }
 

@@ -13,8 +13,10 @@ import { commit } from '../support/shared-log.ts';
 import {
   bootNewMachine,
   ETCD,
+  fileAt,
   fs,
   KIB,
+  MIB,
   overwrite,
   pass,
   poll,
@@ -33,8 +35,10 @@ const valueOn = ({ file }: ModelLeg): number | undefined => fs.readFileSync(file
 const valueFor = async (client: NbdClient): Promise<number | undefined> =>
   (await client.read(AT - BLOCK, 3 * BLOCK))[BLOCK];
 
-function serveLeg(): Promise<ModelLeg> {
-  const file = makeFile(path.join(scratchDirectory(), 'leg.img'), 256 * KIB, 'zero');
+const serveLeg = (): Promise<ModelLeg> => serveLegOf(256 * KIB);
+
+function serveLegOf(sizeBytes: number): Promise<ModelLeg> {
+  const file = makeFile(path.join(scratchDirectory(), 'leg.img'), sizeBytes, 'zero');
   overwrite(file, AT, blockOf(RIGHT));
   return new ModelLeg(file, ['--log', ETCD]).start();
 }
@@ -229,6 +233,50 @@ test('zeroes are not advised for unreadable bytes while another leg may have the
   expect(valueOn(legs[1])).toBe(RIGHT);
   await second.do('leg', 'remove', 'm', '1', '--yes');
   await expectAdvice(second, 'dd if=/dev/zero');
+});
+
+test('zeroes are not advised for a block that a new leg had got before it missed a write', async () => {
+  const [{ legs, first }, added] = await Promise.all([createMirror(1), serveLeg()]);
+  const client = await first.serve([`0:read:eio@0+${BLOCK}`]);
+  await client.write(AT, blockOf(NEW));
+  await first.do('leg', 'add', 'm', added.uri, '--yes');
+  await poll(() => valueOn(added)).toBe(NEW);
+  await first.do('leg', 'fail', 'm', '1', '--yes');
+  await client.write(NEARBY, blockOf(NEW));
+  await first.do('deactivate', 'm', '--yes');
+  await first.do('leg', 'clear', 'm', '1');
+  fileAt(legs[0].file).bytes.fill(WRONG, AT, AT + BLOCK);
+  await first.activate();
+  await poll(async () => (await first.status()).unreadableRanges).toEqual([
+    { offset: AT, length: BLOCK },
+  ]);
+  expect((await first.status()).attention.action).not.toContain('/dev/zero');
+  expect(valueOn(added)).toBe(NEW);
+});
+
+test('a leg with widespread corruption is no copy on any machine until all of it is repaired', async () => {
+  const legs = await Promise.all([serveLegOf(10 * MIB), serveLegOf(10 * MIB)]);
+  const [first, second] = [0, 1].map(() => new ModelMirror(scratchDirectory(), []));
+  await first.do('create', 'm', ...legs.map(({ uri }) => uri), '--log', ETCD, '--nosync', '--yes');
+  await second.do('import', 'm', ETCD);
+  await first.do('set', 'm', 'check-every=off');
+  const client = await first.serve();
+  await client.write(0, Buffer.alloc(10 * MIB, NEW));
+  await client.flush();
+  await pass(20_000);
+  fileAt(legs[1].file).bytes.fill(WRONG, 0, 10 * MIB);
+  await first.run('check', 'm', '--repair', '--regions', '0-17', '--yes');
+  const oneCopy = { legs: [0], copies: 1, problem: 'leg-damaged' };
+  await poll(async () => (await first.status()).verdict).toMatchObject(oneCopy);
+  await first.do('deactivate', 'm', '--yes');
+  expect((await second.status()).verdict).toMatchObject(oneCopy);
+  await second.activate();
+  await poll(async () => (await second.status()).verdict).toMatchObject(oneCopy);
+  await expectAdvice(second, 'mirrorctl check m --repair');
+  await second.run('check', 'm', '--repair', '--yes');
+  await poll(async () => (await second.status()).verdict.copies).toBe(2);
+  await second.do('deactivate', 'm', '--yes');
+  expect((await first.status()).verdict.copies).toBe(2);
 });
 
 test('the record of an outvoted leg lets neither a repair nor a failover overwrite it', async () => {
