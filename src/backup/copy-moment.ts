@@ -6,6 +6,7 @@
  *      repeated while that halves the rest
  *   2. `view`: what has changed since pass 1 began; after an interruption, both are repeated for that
  */
+import { command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
 import { quoted } from '../core/printable.ts';
 import { sleep } from '../io/timers.ts';
@@ -68,7 +69,12 @@ export async function copyMoment(
       });
       const cause = lastEnd === null ? '' : `; the daemon has last ended a view because ${lastEnd}`;
       const message = `the last pass has failed ${views} times: ${moment.message}${cause}`;
-      const hint = `try again when ${quoted(mirror)} is written less; to save blocks on another disk: mirrorctl set ${quoted(mirror)} backup-scratch=DIR`;
+      const hint = [
+        step(
+          `try again when ${quoted(mirror)} is written less; to save blocks on another disk: `,
+          command`mirrorctl set ${mirror} backup-scratch=DIR`,
+        ),
+      ];
       throw new MirrorError('MIRROR_BUSY', message, { mirror }, hint);
     }
     since = await copyLive(job, since, { isFull: false, cursor: 0 });

@@ -11,7 +11,7 @@ import {
 import { MirrorError } from '../core/errors.ts';
 import { FORMATS, HINT_UPGRADE } from '../core/format-versions.ts';
 import { describeFault, JsonFault, MissingKey, readJson } from '../core/json-reader.ts';
-import { quoted } from '../core/printable.ts';
+import { commandOf } from '../core/operation.ts';
 import { tooOldProcess } from '../core/release.ts';
 import { IDLE_MS_MAX } from '../engine/backup/view-gate.ts';
 import { digestsLength } from '../io/block-digests.ts';
@@ -177,7 +177,7 @@ export class ViewClient {
       if (!this.#client.isConnected) throw error;
       const { mirror } = this.facts;
       const message = `${mirror} cannot read all of the bytes ${offset} to ${endOf(range) - 1}, so no backup was made`;
-      const hint = `to see why, on its host: mirrorctl status ${quoted(mirror)}`;
+      const hint = [step('to see why, on its host: ', commandOf({ verb: 'status', mirror }))];
       const facts = { ...(error as MirrorError).facts, mirror, offset, length };
       throw new MirrorError('BACKUP_FAILED', message, facts, hint, error);
     }

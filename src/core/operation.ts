@@ -78,11 +78,16 @@ export function commandOf(operation: Operation): CommandWords {
   return ['mirrorctl', ...verb.split(' '), mirror, ...args, ...flags];
 }
 
+function verbOf([program, ...words]: CommandWords): Operation['verb'] | undefined {
+  if (program !== 'mirrorctl') return undefined;
+  return VERBS.find((one) => one.split(' ').every((word, at) => words[at] === word));
+}
+
 /** The inverse of `commandOf`. Null for another program, command or flag. */
-export function operationOf([program, ...words]: CommandWords): Operation | null {
-  const verb = VERBS.find((one) => one.split(' ').every((word, at) => words[at] === word));
-  const [mirror, ...rest] = words.slice(verb?.split(' ').length);
-  if (program !== 'mirrorctl' || verb === undefined || typeof mirror !== 'string') return null;
+export function operationOf(words: CommandWords): Operation | null {
+  const verb = verbOf(words);
+  const [mirror, ...rest] = words.slice(1).slice(verb?.split(' ').length);
+  if (verb === undefined || typeof mirror !== 'string') return null;
   const args: Word[] = [];
   const options: Partial<Record<Key, Word | true | undefined>> = {};
   for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
@@ -92,6 +97,13 @@ export function operationOf([program, ...words]: CommandWords): Operation | null
     else args.push(word);
   }
   return { verb, mirror, args, ...(options as Options) };
+}
+
+/** `words` with another name for the mirror, if they are a command for one. */
+export function withMirror(words: CommandWords, mirror: string): CommandWords {
+  const verb = verbOf(words);
+  const at = 1 + (verb?.split(' ').length ?? 0);
+  return verb === undefined || at >= words.length ? words : words.with(at, mirror);
 }
 
 export const operationsIn = (...advice: Advice): Operation[] =>
@@ -111,13 +123,14 @@ export const commandTo = {
   wait: (mirror: string, until: 'idle' | 'in-sync'): CommandWords =>
     commandOf({ verb: 'wait', mirror, until }),
   resume: (mirror: string): CommandWords => commandOf({ verb: 'recovery resume', mirror }),
-  add: (mirror: string): CommandWords => commandOf({ verb: 'leg add', mirror, args: [NEW_LEG] }),
+  add: (mirror: string, leg: Word = NEW_LEG, options: Options = {}): CommandWords =>
+    commandOf({ verb: 'leg add', mirror, args: [leg], ...options }),
   clear: (mirror: string, leg: Word): CommandWords =>
     commandOf({ verb: 'leg clear', mirror, args: [leg] }),
   remove: (mirror: string, leg: Word, options: Options = {}): CommandWords =>
     commandOf({ verb: 'leg remove', mirror, args: [leg], ...options }),
-  replace: (mirror: string, leg: Word): CommandWords =>
-    commandOf({ verb: 'leg replace', mirror, args: [leg, NEW_LEG] }),
+  replace: (mirror: string, leg: Word, by: Word = NEW_LEG): CommandWords =>
+    commandOf({ verb: 'leg replace', mirror, args: [leg, by] }),
 } as const;
 
 export const restartWith = (mirror: string, options: Options = {}): CommandWords[] => [

@@ -21,9 +21,9 @@ import { type HealthRecord, healthRecord, NO_HEALTH_RECORD } from '../schema/hea
 import { isLoneLeg } from '../schema/lone-leg.ts';
 import { PARTIAL, partialSourceIncident } from '../schema/partial-leg.ts';
 import { legPathsIn } from '../schema/recorded-state.ts';
-import { DAMAGE, findProtections } from '../schema/settings/protections.ts';
+import { DAMAGE, describeUnrestored, findProtections } from '../schema/settings/protections.ts';
 import type { SettingPair } from '../schema/settings/setting-rules.ts';
-import { stepsWithPresentName, withPresentName } from '../schema/status/advice-step.ts';
+import { adviceForMirror } from '../schema/status/advice-step.ts';
 import {
   NO_TROUBLE,
   type TroubleRecord,
@@ -207,7 +207,7 @@ export class BackupFile extends FileOrMemory<BackupRecord> {
     const found = super.read();
     const rename = (failure: BackupFailure): BackupFailure => ({
       ...failure,
-      advice: stepsWithPresentName(failure.advice, this.name),
+      advice: adviceForMirror(failure.advice, this.name),
     });
     const { failures, lastFailure } = found;
     if (lastFailure === null && failures.length === 0) return found;
@@ -266,7 +266,10 @@ export class TroubleFile extends FileOrMemory<TroubleRecord> {
     const incidents = found.incidents
       .filter((one) => !isLoneLeg(one) || legs === undefined || keepsOneLeg(legs))
       .filter(({ path }) => !(on.ok && on.value.includes(path ?? '')))
-      .map((one) => ({ ...one, text: withPresentName(one.text, this.name) }));
+      .map((one) => {
+        const text = one.kind === 'protection' ? describeUnrestored(one.path, this.name) : null;
+        return { ...one, text: text ?? one.text };
+      });
     return { ...found, incidents };
   }
 

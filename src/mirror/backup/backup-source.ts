@@ -65,7 +65,9 @@ export function findBackupSource(
     .map((one) => filePath(one, name, 'backupSocket'))
     .find((file) => fs.existsSync(file));
   if (socket !== undefined) return { address: { path: socket }, tls: null };
-  const hint = `activate it again if it is read-only; otherwise: mirrorctl status ${name}`;
+  const hint = [
+    step('activate it again if it is read-only; otherwise: ', command`mirrorctl status ${name}`),
+  ];
   throw new MirrorError(
     'ENGINE_UNREACHABLE',
     `the daemon of ${name} does not serve backups`,

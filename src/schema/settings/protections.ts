@@ -127,6 +127,17 @@ export function findProtections(
   ];
 }
 
+/** The notice for a protection that `import` cannot restore. Null: `name` has none that names the mirror. */
+export function describeUnrestored(name: string | null, mirror: string): string | null {
+  if (name === MIXED)
+    return `a rollback was not complete, so the data is partly old and partly new; repeat it after the activation, before any other use: mirrorctl backup rollback ${mirror} DIR --at BACKUP`;
+  if (name === UNKNOWN)
+    return `the labels do not say which settings were on, such as checksums, backups and mail; to review them: mirrorctl set ${mirror}`;
+  const remedy = PROTECTIONS.find((row) => row.name === name)?.remedy;
+  if (remedy === undefined) return null;
+  return `the import could not restore ${name}; to set that again: mirrorctl ${remedy[0]} ${mirror} ${remedy[1]}`;
+}
+
 /** What `import` makes of the `protections` of a label, at the time `at`. */
 export function restoreProtections(
   mirror: string,
@@ -135,27 +146,21 @@ export function restoreProtections(
 ): { readonly settings: SettingPair[]; readonly incidents: StoredIncident[] } {
   const names = new Set(labelled.match(/\S+/g));
   const rows = PROTECTIONS.filter(({ name }) => names.has(name));
-  const notices = rows.flatMap(({ name, remedy }) => {
-    if (remedy === undefined) return [];
-    const text = `the import could not restore ${name}; to set that again: mirrorctl ${remedy[0]} ${mirror} ${remedy[1]}`;
-    return { path: name, text };
-  });
+  const noticeOf = (path: string): { path: string; text: string }[] => {
+    const text = describeUnrestored(path, mirror);
+    return text === null ? [] : [{ path, text }];
+  };
+  const notices = rows.flatMap(({ name }) => noticeOf(name));
   names.delete(VOID_JOURNAL);
   if (names.delete(DAMAGE)) {
     const text =
       'the mirror had damaged or lost bytes, or legs that differed, and the labels do not say which; reads may return them without an error, so compare your files with a backup';
     notices.push({ path: DAMAGE, text });
   }
-  if (names.delete(MIXED)) {
-    const text = `a rollback was not complete, so the data is partly old and partly new; repeat it after the activation, before any other use: mirrorctl backup rollback ${mirror} DIR --at BACKUP`;
-    notices.push({ path: MIXED, text });
-  }
+  if (names.delete(MIXED)) notices.push(...noticeOf(MIXED));
   if (names.delete(PARTIAL))
     notices.push({ path: PARTIAL, text: partialSourceIncident('a leg', at).text });
-  if (rows.length < names.size) {
-    const text = `the labels do not say which settings were on, such as checksums, backups and mail; to review them: mirrorctl set ${mirror}`;
-    notices.push({ path: UNKNOWN, text });
-  }
+  if (rows.length < names.size) notices.push(...noticeOf(UNKNOWN));
   return {
     settings: rows.filter(({ remedy }) => remedy === undefined).map(({ name }) => [name, 'on']),
     incidents: notices.map(({ path, text }) => protectionIncident(path, at, text)),

@@ -3,6 +3,7 @@
 import { type Advice, formatStep, type Step, type Word } from '../../core/advice.ts';
 import type { Reader, ValueOf } from '../../core/json-reader.ts';
 import { flag, listOf, nullable, object, optional, text } from '../../core/json-reader.ts';
+import { withMirror } from '../../core/operation.ts';
 
 const placeholder = object({ placeholder: text });
 const word: Reader<Word> = (value, at) =>
@@ -48,31 +49,14 @@ export function describeAdvice(advice: Advice): readonly AdviceStep[] {
   });
 }
 
-/** The commands whose first argument is a mirror, and which stored advice may contain. */
-const BEFORE_NAME =
-  /\bmirrorctl (?:set|status|activate|deactivate|attach|detach|acknowledge|check|resize|wait|backup (?:create|rollback)|(?:leg|recovery) [a-z]+) /;
-
-/** For a stored text about one mirror: its commands get the name that the mirror has now. */
-export const withPresentName = (stored: string, mirror: string): string =>
-  stored.replaceAll(
-    new RegExp(`(${BEFORE_NAME.source})\\w(?:[\\w.-]*[\\w-])?`, 'g'),
-    `$1${mirror}`,
-  );
-
-/** Likewise for stored steps. */
-export function stepsWithPresentName(
+/** For the stored advice of a mirror that may have been renamed since. */
+export const adviceForMirror = (
   steps: readonly AdviceStep[],
   mirror: string,
-): readonly AdviceStep[] {
-  const rename = <One extends Word>(words: readonly One[]): (One | string)[] => {
-    const start = new RegExp(`^${BEFORE_NAME.source}`).exec(words.join(' '))?.[0];
-    const index = start === undefined ? -1 : start.split(' ').length - 1;
-    return words.map((one, at) => (at === index ? mirror : one));
-  };
-  return steps.map(({ text: whole, sentence, command, commands }) => ({
-    text: withPresentName(whole, mirror),
-    command: command && rename(['mirrorctl', ...command]).slice(1),
-    sentence: withPresentName(sentence, mirror),
-    commands: commands.map(rename),
-  }));
-}
+): readonly AdviceStep[] =>
+  describeAdvice(
+    steps.map((one) => ({
+      ...one,
+      commands: one.commands.map((words) => withMirror(words, mirror)),
+    })),
+  );

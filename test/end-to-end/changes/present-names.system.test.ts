@@ -22,14 +22,15 @@ async function create() {
 
 test('the advice of an import and of a failed backup job names a renamed mirror', async () => {
   const { mirror, paths } = await create();
-  const text = 'to set that again: mirrorctl set m mail=ADDRESS';
+  const text = 'the import could not restore mail; to set that again: mirrorctl set m mail=ADDRESS';
   new TroubleFile(paths, 'm').update({
     incidents: [{ ...INCIDENT, kind: 'protection', path: 'mail', text }],
   });
   const adviceFor = (name: string) =>
     describeAdvice([
       step(
-        `see mirrorctl status ${name}, then: `,
+        'look, then repeat it: ',
+        command`mirrorctl status ${name}`,
         command`mirrorctl backup create ${name} m --full`,
       ),
       step('', command`mirrorctl backup verify m`),
@@ -38,7 +39,9 @@ test('the advice of an import and of a failed backup job names a renamed mirror'
   new BackupFile(paths, 'm').update({ failures: [{ ...failure, advice: adviceFor('m') }] });
   await mirror.do('set', 'm', 'name=home');
   const { incidents } = new TroubleFile(paths, 'home').read();
-  expect(incidents[0].text).toBe('to set that again: mirrorctl set home mail=ADDRESS');
+  expect(incidents[0].text).toBe(
+    'the import could not restore mail; to set that again: mirrorctl set home mail=ADDRESS',
+  );
   expect(new BackupFile(paths, 'home').read().failures[0].advice).toEqual(adviceFor('home'));
 });
 
