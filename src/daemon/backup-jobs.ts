@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs';
 import { type Advice, command, step } from '../core/advice.ts';
 import { EXIT } from '../core/errors.ts';
+import { restartWith } from '../core/operation.ts';
 import type { BackupReport, BackupStatus } from '../schema/backup-record.ts';
 import { formatBackupFailure } from '../schema/backup-record.ts';
 import { describeAdvice } from '../schema/status/advice-step.ts';
@@ -200,11 +201,7 @@ export class BackupJobs {
     const moved = findMovedProgram();
     if (moved === undefined) return null;
     const { name } = this.#activeStore.request;
-    const restart = step(
-      'restart the mirror: ',
-      command`mirrorctl deactivate ${name}`,
-      command`mirrorctl activate ${name} --detach`,
-    );
+    const restart = step('restart the mirror: ', ...restartWith(name));
     const message = `${moved} is gone, as after an upgrade, so no job can be started until the mirror is restarted`;
     // The units of an installation with npm name the Node.js of that time.
     const reinstall = step('run install-units again, then: ', command`systemctl daemon-reload`);

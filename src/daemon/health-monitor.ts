@@ -8,8 +8,9 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { command, step } from '../core/advice.ts';
+import { step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import type { MirrorEvent } from '../engine/effect.ts';
 import { IDLE_BEAT_MS, type Idleness } from '../io/idleness.ts';
 import { AlertRule, REMIND_EVERY_MS } from '../schema/alert-rule.ts';
@@ -287,7 +288,7 @@ export class HealthMonitor {
     const known = error instanceof MirrorError ? error : null;
     if (known?.code === 'NODE_FENCED') this.alerts.file.update({ isOpen: false });
     const cause = `its daemon has ended: ${known?.message ?? String(error)}`;
-    const activate = step('', command`mirrorctl activate ${name} --detach`);
+    const activate = step('', commandTo.activate(name));
     const condition = withoutDaemon(cause, known?.hint ? known.advice : [activate]);
     const nowMs = Date.now();
     const { alert } = this.alerts.file.read();

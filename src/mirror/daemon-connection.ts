@@ -4,8 +4,9 @@
  */
 
 import { existsSync } from 'node:fs';
-import { command, step } from '../core/advice.ts';
+import { step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import { askDaemon, ControlClient, requireAnswer } from '../daemon/control/client.ts';
 import type { ControlAnswer, ControlRequest } from '../daemon/control/protocol/messages.ts';
 import type { MirrorDefinition } from '../schema/definition.ts';
@@ -168,6 +169,6 @@ export async function refuseWaiting({ paths, name }: NamedMirror): Promise<void>
   const { standby, pid, reason } = waiting;
   const subject = standby ? `${name} waits as a standby` : `an activation of ${name} waits`;
   const message = `${subject} in process ${pid}, ${reason}`;
-  const hint = [step('to end the wait: ', command`mirrorctl deactivate ${name}`)];
+  const hint = [step('to end the wait: ', commandTo.deactivate(name))];
   throw new MirrorError('MIRROR_ACTIVE', message, { mirror: name, pid }, hint);
 }

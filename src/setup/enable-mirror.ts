@@ -5,6 +5,7 @@ import path from 'node:path';
 import { logUriOf, type Membership } from '../cluster/setup/machine-files.ts';
 import { type Advice, command, retry, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import { findMountOf } from '../daemon/attach/attached-use.ts';
 import { attachedPath } from '../daemon/attach/attacher.ts';
 import { statOf } from '../io/identity/device-identity.ts';
@@ -106,7 +107,7 @@ async function checkMirror(site: Site, cluster: Membership, name: string): Promi
   const { paths } = site;
   await findClusterMirror(site, cluster, name);
   if (findDaemon(paths, name) !== null && findEnabledService(paths, name) === null) {
-    const hint = [step('first: ', command`mirrorctl deactivate ${name}`)];
+    const hint = [step('first: ', commandTo.deactivate(name))];
     throw new MirrorError(
       'MIRROR_ACTIVE',
       `${name} is active without its service`,

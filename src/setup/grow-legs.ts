@@ -8,6 +8,7 @@
 import { hostIn, legNumberIn } from '../cluster/setup/machine-files.ts';
 import { type Advice, command, step } from '../core/advice.ts';
 import { expected, MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import { formatBytes } from '../core/sizes.ts';
 import { type ByteCount, byteCount } from '../core/units.ts';
@@ -107,7 +108,7 @@ async function findShortLeg(
   if (roomBytes >= wantedBytes) return leg;
   const why = isImage ? whyTooLarge(file, wantedBytes) : `it has only ${formatBytes(roomBytes)}`;
   if (why === null) return { ...leg, extendsTo: wantedBytes };
-  const replace = command`mirrorctl leg replace ${name} ${index} NEW`;
+  const replace = commandTo.replace(name, String(index));
   const hint = [step('enlarge its disk, or replace it: ', replace)];
   throw new MirrorError('LEG_TOO_SMALL', `leg ${file} cannot grow: ${why}`, { path: file }, hint);
 }

@@ -1,6 +1,7 @@
 /** Decides what needs attention in a cluster. */
 
 import { type Advice, type Attention, command, type Step, step } from '../core/advice.ts';
+import { commandTo } from '../core/operation.ts';
 import { toTheSecond } from '../core/sizes.ts';
 import type { Standby } from '../schema/status/mirror-status.ts';
 import {
@@ -226,7 +227,7 @@ export function judgeMirror(mirror: MirrorReport): Attention[] {
       action: [show],
     }));
   if (problems.length === 0 && sparesOfData(mirror) < 1) {
-    const action = [step('', command`mirrorctl leg add ${name} HOST`)];
+    const action = [step('', commandTo.add(name, { placeholder: 'HOST' }))];
     problems.push({ status: `only one machine has the data of ${name}`, action });
   }
   const enable = step(

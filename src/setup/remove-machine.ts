@@ -11,6 +11,7 @@ import { type Answer, all, find, key } from '../cluster/rules/transaction.ts';
 import { HOST_COUNT_MIN, hostIn, type Machine } from '../cluster/setup/machine-files.ts';
 import { type Advice, command, step } from '../core/advice.ts';
 import { expected, isEtcdAway, MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import { quoted } from '../core/printable.ts';
 import type { LegPlace, MirrorDefinition } from '../schema/definition.ts';
 import { removeFile } from '../state-dir/write-file.ts';
@@ -155,7 +156,7 @@ export function refuseSingleLeg(
   if (staying.length >= 2 || legs.length - staying.length < 2) return;
   const add = step(
     'first, where the mirror is enabled: ',
-    command`mirrorctl leg add ${name} HOST`,
+    commandTo.add(name, { placeholder: 'HOST' }),
     // The legs on a machine that is removed may never be in sync again.
     command`mirrorctl wait ${name} --until idle`,
   );
@@ -225,10 +226,10 @@ async function withRemoval(
     throw refusal(prepared.plan.loss, [
       step(
         'first, where the mirror is enabled: ',
-        command`mirrorctl leg replace ${name} ${index} HOST`,
+        commandTo.replace(name, String(index), { placeholder: 'HOST' }),
         command`mirrorctl wait ${name} --until in-sync`,
       ),
-      step('to do without the leg: ', command`mirrorctl leg remove ${name} ${index}`),
+      step('to do without the leg: ', commandTo.remove(name, String(index))),
     ]);
   });
 }

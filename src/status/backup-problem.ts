@@ -2,6 +2,7 @@
 
 import { type Attention, command, formatStep, type Step, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import { REMIND_EVERY_MS } from '../schema/alert-rule.ts';
 import { type BackupFailure, formatBackupFailure } from '../schema/backup-record.ts';
 import type { MirrorStatus } from '../schema/status/mirror-status.ts';
@@ -16,7 +17,7 @@ export function sharedUseError(mirror: string): MirrorError {
   const alone = step(
     'deactivate it on all machines, then: ',
     command`mirrorctl set ${mirror} join=standby`,
-    command`mirrorctl activate ${mirror} --detach`,
+    commandTo.activate(mirror),
   );
   return new MirrorError('USAGE', message, { mirror }, [alone]);
 }
@@ -69,7 +70,7 @@ export function backupProblems(
 ): BackupProblem[] {
   if (!backup) return [];
   const { directory, failures, overdue, running } = backup;
-  const activate = step('', command`mirrorctl activate ${name} --detach`);
+  const activate = step('', commandTo.activate(name));
   const found = failures.toReversed().map((failure): BackupProblem => {
     const { task, since, at } = failure;
     const [status, key] = [formatBackupFailure(failure), `backup ${task} ${failure.directory}`];

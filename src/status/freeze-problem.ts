@@ -1,6 +1,7 @@
 /** The words for a file system that a backup has frozen for too long. */
 
 import { type Attention, command, step } from '../core/advice.ts';
+import { commandTo } from '../core/operation.ts';
 import type { Observation } from './observation.ts';
 
 export function frozenMountAttention(seen: Observation): Attention | null {
@@ -14,7 +15,7 @@ export function frozenMountAttention(seen: Observation): Attention | null {
   }
   const status = `a backup left ${mountPoint} frozen, so programs that write there hang`;
   // A thaw writes to the mirror, so it would wait for the daemon.
-  const activate = command`mirrorctl activate ${seen.definition.name} --detach`;
+  const activate = commandTo.activate(seen.definition.name);
   if (!seen.active) return { status, action: [step('the daemon thaws it: ', activate)] };
   const thaw = [command`rm -f ${file}`, command`fsfreeze -u ${mountPoint}`];
   return { status, action: [step('to thaw it: ', ...thaw)] };

@@ -1,6 +1,7 @@
 /** Words the problems of spares, for the status and for events. */
 
-import { type Attention, command, step } from '../core/advice.ts';
+import { type Attention, step } from '../core/advice.ts';
+import { commandTo } from '../core/operation.ts';
 import { byteCount } from '../core/units.ts';
 import { formatPlace, type LegPlace } from '../schema/definition.ts';
 import { formatSpare, lacksRoom, type SpareStatus } from '../schema/status/spare-status.ts';
@@ -14,7 +15,7 @@ export function placeOf({
 
 export function spareAttention(mirror: string, spare: SpareStatus): Attention {
   const place = placeOf(spare);
-  const renew = command`mirrorctl leg add ${mirror} ${formatPlace(place)} --spare`;
+  const renew = commandTo.add(mirror, formatPlace(place), { spare: true });
   const next =
     spare.state === 'changed'
       ? step('to agree that it is overwritten as it is now: ', renew)
@@ -25,10 +26,7 @@ export function spareAttention(mirror: string, spare: SpareStatus): Attention {
         : step('check it');
   return {
     status: `spare ${formatSpare(spare)}`,
-    action: [
-      next,
-      step('to do without it: ', command`mirrorctl leg remove ${mirror} ${formatPlace(place)}`),
-    ],
+    action: [next, step('to do without it: ', commandTo.remove(mirror, formatPlace(place)))],
   };
 }
 

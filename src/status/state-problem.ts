@@ -1,7 +1,8 @@
 /** What a state file that cannot be written means for the clients, and what to do about it. */
 
 import path from 'node:path';
-import { command, step } from '../core/advice.ts';
+import { step } from '../core/advice.ts';
+import { commandTo } from '../core/operation.ts';
 import { isOfReadOnlyDisk } from '../state-dir/file-errors.ts';
 import { stepToMendStateDisk } from '../state-dir/read-only-state.ts';
 import type { ActiveObservation } from './observation.ts';
@@ -22,12 +23,9 @@ export function unwritableStateAttention(seen: ActiveObservation): ProblemText |
   const rescue = [
     step(
       'to rescue the data, copy it now, or stop the mirror: ',
-      command`mirrorctl deactivate ${definition.name}`,
+      commandTo.deactivate(definition.name),
     ),
-    step(
-      'and serve it read-only: ',
-      command`mirrorctl activate ${definition.name} --read-only --detach`,
-    ),
+    step('and serve it read-only: ', commandTo.activate(definition.name, { readOnly: true })),
   ];
   return {
     headline: `Writes ${outcome}: state disk ${isReadOnly ? 'read-only' : 'unwritable'}`,

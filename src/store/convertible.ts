@@ -5,6 +5,7 @@
 
 import { type Advice, command, step } from '../core/advice.ts';
 import { MirrorError } from '../core/errors.ts';
+import { commandTo } from '../core/operation.ts';
 import type { FoundLeg, LegJudgement } from '../engine/identity/judge-leg.ts';
 import { examineLegs, faultsIn } from '../legs/examine-legs.ts';
 import {
@@ -48,7 +49,7 @@ function adviseRecovery({ name, readOnly }: MirrorDefinition): Advice {
   return [
     step(
       'with its legs served as before: ',
-      command`mirrorctl activate ${name} ${readOnly ? ['--read-write'] : []} --detach`,
+      commandTo.activate(name, { readWrite: readOnly }),
       command`mirrorctl status ${name}`,
     ),
     step('follow its advice until all legs are in sync and undamaged, then deactivate the mirror'),

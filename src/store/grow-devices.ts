@@ -14,7 +14,7 @@
 import fs from 'node:fs';
 import { command, step } from '../core/advice.ts';
 import { MirrorError, tryOrNull } from '../core/errors.ts';
-import { quoted } from '../core/printable.ts';
+import { commandTo } from '../core/operation.ts';
 import { RegionGeometry } from '../core/region-geometry.ts';
 import { type RegionCount, type RegionIndex, regionIndex } from '../core/units.ts';
 import type { LengthenedFile } from '../daemon/control/protocol/change-plan.ts';
@@ -52,7 +52,8 @@ export function planFileGrowth(
     if (stat?.isFile() !== true || stat.size >= end) continue;
     const why = whyTooLarge(path, end);
     if (why !== null) {
-      const hint = `first move the leg to a disk, or to ${LARGER_FILES}, and wait until it is copied: mirrorctl leg replace ${name} ${quoted(wordForLeg(legs, leg))} NEW`;
+      const move = `first move the leg to a disk, or to ${LARGER_FILES}, and wait until it is copied: `;
+      const hint = [step(move, commandTo.replace(name, wordForLeg(legs, leg)))];
       const facts = { path, sizeBytes: end };
       throw new MirrorError('LEG_WRITE_FAILED', `cannot extend ${path}: ${why}`, facts, hint);
     }
@@ -83,7 +84,9 @@ export function refuseLostFiles(
     const stat = fs.fstatSync(device.fd);
     if (!stat.isFile() || stat.size >= offsetBytes + sizeBytes) continue;
     const message = `leg ${path} is too small, and was deleted, renamed or replaced`;
-    const hint = `put it back, or replace it: mirrorctl leg replace ${name} ${quoted(wordForLeg(legs, leg))} NEW`;
+    const hint = [
+      step('put it back, or replace it: ', commandTo.replace(name, wordForLeg(legs, leg))),
+    ];
     throw new MirrorError('LEG_NOT_FOUND', message, { path }, hint);
   }
 }

@@ -7,6 +7,7 @@ import { createConnection, type Socket } from 'node:net';
 import path from 'node:path';
 import { type Advice, command, step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { tooOldProcess } from '../../core/release.ts';
 import { codeOf } from '../../io/syscalls/io-error.ts';
 import { LineBuffer } from './line-buffer.ts';
@@ -141,11 +142,11 @@ function askForRestart(socketPath: string, error: unknown): unknown {
 
 function adviseRestart(socketPath: string): Advice {
   const mirror = mirrorOf(socketPath);
-  const deactivate = command`mirrorctl deactivate ${mirror}`;
+  const deactivate = commandTo.deactivate(mirror);
   // Only the administrator knows the flags of an activation that waits, such as --standby.
   if (path.extname(socketPath) === '.waiting')
     return [step('end its wait, and then repeat the activation: ', deactivate)];
-  return [step('restart it: ', deactivate, command`mirrorctl activate ${mirror} --detach`)];
+  return [step('restart it: ', deactivate, commandTo.activate(mirror))];
 }
 
 function noAnswer(socketPath: string, reason: string): MirrorError {
@@ -167,6 +168,6 @@ function connectionError(socketPath: string, cause: NodeJS.ErrnoException): Mirr
   const message = NOT_LISTENING.has(code)
     ? `${mirror} is not active`
     : `cannot connect to the daemon of ${mirror}: ${code}`;
-  const hint = [step('activate it first: ', command`mirrorctl activate ${mirror} --detach`)];
+  const hint = [step('activate it first: ', commandTo.activate(mirror))];
   return new MirrorError('ENGINE_UNREACHABLE', message, { path: socketPath }, hint, cause);
 }

@@ -14,6 +14,7 @@
 import { type Advice, command, retry, step, withRetriesAs } from '../../core/advice.ts';
 import { type ByteRanges, bytesIn, commonBytes, NO_BYTES } from '../../core/byte-ranges.ts';
 import { aboutMirror, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { quoted } from '../../core/printable.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { formatBytes, formatRegions } from '../../core/sizes.ts';
@@ -51,7 +52,7 @@ import { VOTERS_MIN } from '../trust/trust.ts';
 export const HINT_SOURCE = [retry('to copy everything from one leg', command`--source LEG`)];
 
 export const actionIfMoved = (mirror: string): Advice => [
-  step('if it has another name or address: ', command`mirrorctl leg clear ${mirror} PLACE`),
+  step('if it has another name or address: ', commandTo.clear(mirror, { placeholder: 'PLACE' })),
 ];
 
 /** The log as it is on its device. */

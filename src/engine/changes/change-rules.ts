@@ -299,7 +299,7 @@ function replaceLeg(
   if (old.stage === 'leaving') {
     const next = legs.indexOf(old) + 1;
     const message = `leg ${old.path} is already being replaced by ${legs[next]?.path}`;
-    const hint = `to cancel that: mirrorctl leg remove ${name} ${next}`;
+    const hint = [step('to cancel that: ', commandTo.remove(name, String(next)))];
     throw new MirrorError('MIRROR_BUSY', message, { path: old.path }, hint);
   }
   if (isAtOnce) return legs.map((leg) => (leg === old ? replacement : leg));
@@ -397,7 +397,7 @@ function noLegInSync(
 
 function onlyLeg(name: string, path: string, isOnline: boolean): MirrorError {
   const hint = isOnline
-    ? `add another one first: mirrorctl leg add ${name} NEW`
+    ? [step('add another one first: ', commandTo.add(name))]
     : `restore it; to see what is wrong: mirrorctl status ${name}`;
   return new MirrorError('LEG_NEEDED', `${path} is the only leg of ${name}`, { path }, hint);
 }

@@ -3,8 +3,9 @@
  * what they have cached. A shutdown does that if the daemon was stopped under a mount.
  */
 
-import { command, retry, step } from '../../core/advice.ts';
+import { retry, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { findMountPointsAbove, isFuseFile } from '../../daemon/attach/attached-use.ts';
 import { isStarting, kernelName } from '../../daemon/attach/attacher.ts';
 import { findUser } from '../../daemon/attach/find-holder.ts';
@@ -81,7 +82,7 @@ function stillStarting(name: string): MirrorError {
   const message = `${name} is still being activated, and its file systems may have data to write; nothing was changed`;
   const advice = [
     retry('wait until it is active'),
-    step('or end that activation first: ', command`mirrorctl deactivate ${name}`),
+    step('or end that activation first: ', commandTo.deactivate(name)),
   ];
   return new MirrorError('MIRROR_BUSY', message, { mirror: name }, advice);
 }

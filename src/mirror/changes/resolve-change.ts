@@ -12,7 +12,9 @@
  */
 
 import { existsSync } from 'node:fs';
+import { step } from '../../core/advice.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { byteCount } from '../../core/units.ts';
 import type { MirrorChange } from '../../engine/changes/change-rules.ts';
 import type { LegName, NamedChange } from '../../engine/changes/named-change.ts';
@@ -29,7 +31,6 @@ import {
 } from '../../legs/identity/legs-in-use.ts';
 import { refuseSameLeg } from '../../legs/identity/same-leg.ts';
 import {
-  formatLeg,
   legNotFound,
   legsCalled,
   onlyLegShownAs,
@@ -203,7 +204,8 @@ function notALeg(
   if (!found?.leg) return null;
   const { path } = place;
   const message = `${path} is a copy of leg ${found.leg.path}, which is still there`;
-  const hint = `to use the copy instead: mirrorctl leg replace ${name} ${formatLeg(found.leg)} ${formatLeg(place)}`;
+  const replace = commandTo.replace(name, formatPlace(found.leg), formatPlace(place));
+  const hint = [step('to use the copy instead: ', replace)];
   return new MirrorError('LEG_NOT_FOUND', message, { leg: path }, hint);
 }
 
@@ -217,7 +219,7 @@ function refuseMovedLeg(
   if (legs.some((leg) => isSameLeg(leg, place))) return;
   const { path } = place;
   const message = `${path} is already a leg of ${name}: it was ${found.leg.path}`;
-  const hint = `to use it under its new name: mirrorctl leg clear ${name} ${formatLeg(place)}`;
+  const hint = [step('to use it under its new name: ', commandTo.clear(name, formatPlace(place)))];
   throw new MirrorError('LEG_GIVEN_TWICE', message, { path }, hint);
 }
 
@@ -290,7 +292,7 @@ function refuseSpareAsLeg(
 
 function alreadySpare(name: string, { path }: LegPlace, spare: LegPlace): MirrorError {
   const message = `${path} is already a spare of ${name}${path === spare.path ? '' : `: ${spare.path}`}`;
-  const hint = `to free it: mirrorctl leg remove ${name} ${formatLeg(spare)}`;
+  const hint = [step('to free it: ', commandTo.remove(name, formatPlace(spare)))];
   return new MirrorError('LEG_GIVEN_TWICE', message, { path }, hint);
 }
 

@@ -5,6 +5,7 @@
 
 import { command, step } from '../../core/advice.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { devicesOn } from '../../daemon/attach/attached-use.ts';
 import type { LegDefinition, MirrorDefinition } from '../../schema/definition.ts';
 import { isNbdUri } from '../../schema/nbd-uri.ts';
@@ -25,7 +26,7 @@ export async function defineForKernel(mirror: MirrorAccess): Promise<MirrorDefin
     throw new MirrorError('USAGE', message, { mirror: name }, 'dm-mirror needs local legs');
   }
   if (mirror.isActiveHere()) {
-    const hint = [step('first: ', command`mirrorctl deactivate ${name}`)];
+    const hint = [step('first: ', commandTo.deactivate(name))];
     throw new MirrorError('MIRROR_ACTIVE', `${refusal}: it is active`, { mirror: name }, hint);
   }
   const status = await readStatus(mirror);

@@ -2,6 +2,7 @@
 
 import { command, step } from '../../core/advice.ts';
 import { attempt, expected, MirrorError } from '../../core/errors.ts';
+import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { formatDuration } from '../../core/sizes.ts';
 import { byteCount } from '../../core/units.ts';
 import { orderComparison } from '../../daemon/check/check-recorder.ts';
@@ -466,7 +467,9 @@ function refuseMixture(name: string, legs: readonly LabelledLeg[]): void {
   );
   if (copy === undefined) return;
   const message = `${copy.leg.path} is a copy of another leg`;
-  const hint = `give only the newest of them, then add the other: mirrorctl leg add ${name} LEG`;
+  const hint = [
+    step('give only the newest of them, then add the other: ', commandTo.add(name, ANY_LEG)),
+  ];
   throw new MirrorError('LEG_GIVEN_TWICE', message, { path: copy.leg.path }, hint);
 }
 

@@ -2,6 +2,7 @@
 
 import { type Advice, command, step } from '../../core/advice.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { defaultRegionBytes, RegionGeometry } from '../../core/region-geometry.ts';
 import { byteCount, LEG_COUNT_MAX } from '../../core/units.ts';
 import { type MdMember, readMdMember } from '../../forensics/foreign/md-member.ts';
@@ -185,7 +186,9 @@ function chooseMembers(
   if (stranger !== undefined) {
     const cause = identityAt(stranger.path) === null ? 'does not exist' : 'has no superblock of md';
     const message = `${all.map(nameOf)[0]} is a member of an md array, but ${formatPlace(stranger)} ${cause}`;
-    const hint = `import only the members; to add another disk afterwards: mirrorctl leg add ${name} NEW`;
+    const hint = [
+      step('import only the members; to add another disk afterwards: ', commandTo.add(name)),
+    ];
     throw new MirrorError('USAGE', message, { path: stranger.path }, hint);
   }
   const arrays = [...Map.groupBy(all, ({ value }) => value.uuid).values()];

@@ -7,6 +7,7 @@ import { chooseBackup, overwrite } from '../../backup/restore-backup.ts';
 import { type Advice, command, type Step, step } from '../../core/advice.ts';
 import { between } from '../../core/byte-ranges.ts';
 import { expected, MirrorError, type MirrorErrorCode } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { areZeroes } from '../../io/block-digests.ts';
 import { describeContent } from '../../io/identity/device-content.ts';
 import { whyTooLarge } from '../../io/open/file-size-limit.ts';
@@ -134,7 +135,7 @@ async function refuseSignature(definition: MirrorDefinition, status: MirrorStatu
 /** A recovery that is due ends the difference; otherwise a check shows it, and how to repair it. */
 function settleLegs(definition: MirrorDefinition, status: MirrorStatus): Step {
   const { name, active, inSyncRegions, regionCount } = status;
-  const start = active ? [] : [command`mirrorctl activate ${name} --detach`];
+  const start = active ? [] : [commandTo.activate(name)];
   return inSyncRegions === regionCount
     ? step('', ...start, command`mirrorctl check ${name}`)
     : step('', ...commandsToFinishCopy(definition, status));

@@ -13,7 +13,9 @@ import type { LogSummary } from '../../cluster/rules/log-summary.ts';
 import { putChosen } from '../../cluster/rules/near-primary.ts';
 import { find, findAll, type Put } from '../../cluster/rules/transaction.ts';
 import { adviseLargerLeg } from '../../cluster/setup/leg-advice.ts';
+import { step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { legIndex } from '../../core/units.ts';
 import type { ChangePlan, ChangeRequest } from '../../daemon/control/protocol/change-plan.ts';
@@ -327,7 +329,10 @@ async function requireRoom(stored: StoredMirror, path: string, sizeBytes: number
 function refuseShrinking(log: LogSummary, { name }: MirrorDefinition): void {
   if (log.nodes().length === 0 && findAll(log.snapshot, 'lacks/').length === 0) return;
   const message = `${name} can shrink only when it is in sync and deactivated on all machines`;
-  const hint = `while it is active with all legs: mirrorctl wait ${name} --until in-sync; then on each machine: mirrorctl deactivate ${name}`;
+  const hint = [
+    step('while it is active with all legs: ', commandTo.wait(name, 'in-sync')),
+    step('then on each machine: ', commandTo.deactivate(name)),
+  ];
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 

@@ -35,6 +35,7 @@ import { type Advice, command, step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
 import { FORMATS } from '../../core/format-versions.ts';
 import { JsonFault, readJson } from '../../core/json-reader.ts';
+import { commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { LEASE_MS_MAX } from '../../core/time-limits.ts';
 import { isStill } from '../../legs/leg.ts';
@@ -289,9 +290,12 @@ export class StoredMirror {
       if (mirror === this.#known.name || !isMirrorName(mirror)) continue;
       const table = tableIn(await this.commit({ reads: [key('table')] }, mirror));
       if (!table?.legs.includes(id)) continue;
-      const hint =
-        adviseFurtherLeg(path) ??
-        `use another leg, or free it: mirrorctl leg remove ${mirror} ${table.legs.indexOf(id)}`;
+      const hint = adviseFurtherLeg(path) ?? [
+        step(
+          'use another leg, or free it: ',
+          commandTo.remove(mirror, String(table.legs.indexOf(id))),
+        ),
+      ];
       throw new MirrorError(
         'LEG_FOREIGN',
         `leg ${path} belongs to mirror ${mirror}`,

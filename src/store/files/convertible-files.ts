@@ -1,6 +1,8 @@
 /** Checks that a mirror with a disk log or a core log can be converted. Changes nothing. */
 
+import { step } from '../../core/advice.ts';
 import { MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { planNextActivation } from '../../engine/activation/activation-plan.ts';
 import { judgeLeg } from '../../engine/identity/judge-leg.ts';
 import { formatPlace, type LegPlace, type MirrorDefinition } from '../../schema/definition.ts';
@@ -24,7 +26,8 @@ export async function examineFiles(
   const shifted = definition.legs.find(({ offsetBytes }) => offsetBytes > 0);
   if (shifted !== undefined) {
     const message = `leg ${formatPlace(shifted)} cannot be served, because it has an offset`;
-    const hint = `replace it: mirrorctl leg replace ${definition.name} ${definition.legs.indexOf(shifted)} NEW`;
+    const leg = String(definition.legs.indexOf(shifted));
+    const hint = [step('replace it: ', commandTo.replace(definition.name, leg))];
     throw new MirrorError('USAGE', message, { path: shifted.path }, hint);
   }
   const read = readStateFile(paths, definition);

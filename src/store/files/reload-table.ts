@@ -6,7 +6,9 @@
  *     └ takes too long: continue with the previous table
  */
 
+import { step } from '../../core/advice.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
+import { commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { LABEL_MS_MAX } from '../../core/time-limits.ts';
 import type { StoreHost } from '../../daemon/active-store.ts';
@@ -329,8 +331,8 @@ async function refuseHangingDevices({ definition, devices }: ActiveTable): Promi
   if (leg === -1) return;
   const { name, legs } = definition;
   const message = `${name} cannot be resized now: ${devices[leg]?.path} does not respond`;
-  const without = leg < legs.length ? `, or remove it: mirrorctl leg remove ${name} ${leg}` : '';
-  const hint = `try again when it responds${without}`;
+  const remove = step('or remove it: ', commandTo.remove(name, String(leg)));
+  const hint = [step('try again when it responds'), ...(leg < legs.length ? [remove] : [])];
   throw new MirrorError('MIRROR_BUSY', message, { mirror: name }, hint);
 }
 
