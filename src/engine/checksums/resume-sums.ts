@@ -1,6 +1,6 @@
 /**
- * Decides at an activation how far the stored checksums still describe the data. They are never discarded.
- * Where they may be old, the blocks are undecided, so an old checksum fails no read (pick-version.ts).
+ * Decides at an activation how far the stored checksums still describe the data. Where they may be old, the
+ * blocks are undecided, so an old checksum fails no read (pick-version.ts). Only a named source discards any.
  *
  *   case                                                   undecided                     journal
  *   ────────────────────────────────────────────────────── ───────────────────────────── ──────────
@@ -8,7 +8,6 @@
  *   it has crashed                                         marked regions in open zones  complete
  *   the file may be a copy; the log was overruled          everything                    incomplete
  *   the mirror was used without the file                   everything                    outdated
- *   a source was named that may have other data            see `findAgeOfSource`         outdated
  */
 
 import {
@@ -17,6 +16,7 @@ import {
   commonBytes,
   joinRanges,
   NO_BYTES,
+  withoutBytes,
 } from '../../core/byte-ranges.ts';
 import { coarser, doubtedBytes, NO_DAMAGE } from '../../schema/damage-record.ts';
 import type { StateFile } from '../../schema/recorded-state.ts';
@@ -77,7 +77,7 @@ type FoundFacts = SumsFacts & Pick<PlanInput, 'found'>;
 interface Age {
   readonly reason: string;
   readonly isOutdated: boolean;
-  /** Absent: everywhere. */
+  /** Only for a named source. Absent: everywhere. */
   readonly ranges?: ByteRanges;
 }
 
@@ -98,10 +98,17 @@ export function resumeSums(
   if (age !== null && found.every((leg) => leg?.isEmpty)) return 'the legs are empty';
   const { table, doubt } = replayCrash(stored, facts, plan);
   if (age === null) return { table: resizeSums(table, definition.sizeBytes), doubt };
-  const undecided = joinRanges([...doubt.undecided, ...(age.ranges ?? wholeOf(definition))]);
+  const { reason } = age;
+  if (facts.source !== null) {
+    // No old sum could win against the source, and after a crash it would call the owner's changes corrupt.
+    const overruled = commonBytes(age.ranges ?? wholeOf(table.layout), wholeOf(table.layout));
+    const undecided = withoutBytes(doubt.undecided, overruled);
+    const rest = undecided.length === 0 ? NO_DOUBT : { ...doubt, undecided };
+    return adoptTable(table.without(overruled), definition.sizeBytes, rest, reason);
+  }
   const isOutdated = age.isOutdated || doubt.isOutdated;
-  const wider = { undecided, isIncomplete: true, isOutdated };
-  return adoptTable(table, definition.sizeBytes, wider, age.reason);
+  const wider = { undecided: wholeOf(definition), isIncomplete: true, isOutdated };
+  return adoptTable(table, definition.sizeBytes, wider, reason);
 }
 
 /** For a table that may be older than the data. */

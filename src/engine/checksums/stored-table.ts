@@ -4,20 +4,25 @@ import {
   type ByteRanges,
   between,
   endOf,
+  joinRanges,
   overlaps,
+  unitsOf,
 } from '../../core/byte-ranges.ts';
 import { marksDamage, type Sum, UNKNOWN_SUM } from '../../core/sums.ts';
-import { JournalRing, type StoredJournal } from './journal/journal-ring.ts';
+import { type JournalRecord, JournalRing, type StoredJournal } from './journal/journal-ring.ts';
 import { rangesOfZones, setZones } from './journal/open-zones.ts';
 import { chooseJournalBytes, emptyJournal, replayJournal } from './journal/replay.ts';
 import { type ReadFile, SumContent, type SumsData } from './sum-content.ts';
 import { directoryRange, type FileParts, SumDirectory } from './sum-directory.ts';
 import {
+  blocksIn,
   type Hash,
   pageCountOf,
+  rangeOfPage,
   resizedLayout,
   SUMS_HEADER_BYTES,
   type SumLayout,
+  touchedBlocks,
 } from './sum-layout.ts';
 
 /** Limits the reads of a start. The known sums of further pages are estimated until they are used. */
@@ -25,9 +30,10 @@ const COUNTED_PAGES_MAX = 1024;
 
 const READ_AHEAD_BYTES = 4 * 1024 * 1024;
 
-type SumChange = (sum: Sum) => Sum;
+/** Returns the new sums of a record; null: it is left out. */
+type RecordChange = (record: JournalRecord) => JournalRecord['sums'] | null;
 
-const unmarked: SumChange = (sum) => (marksDamage(sum) ? UNKNOWN_SUM : sum);
+const unmarked = (sum: Sum): Sum => (marksDamage(sum) ? UNKNOWN_SUM : sum);
 
 export class StoredTable {
   readonly content: SumContent;
@@ -131,9 +137,9 @@ export class StoredTable {
 
   /**
    * A table for this size, in which the zones of `open` are open, too. It keeps the sums of the blocks that
-   * are whole with both sizes. Its journal gets another place, and `change` is applied to its sums.
+   * are whole with both sizes. Its journal gets another place, and `change` is applied to its records.
    */
-  rewritten(sizeBytes: number, open: ByteRanges = [], change?: SumChange): StoredTable {
+  rewritten(sizeBytes: number, open: ByteRanges = [], change?: RecordChange): StoredTable {
     const { layout, directory } = this.content;
     const isMerged = resizedLayout(layout, sizeBytes).pageBytes !== layout.pageBytes;
     const read = isMerged ? readingAhead(this.#read) : this.#read;
@@ -158,21 +164,44 @@ export class StoredTable {
       const base = directory.isStored(page) ? this.content.readBase(page, this.#read) : null;
       if (base?.some(marksDamage)) directory.replacePage(page, base.map(unmarked));
     }
-    return this.rewritten(layout.sizeBytes, [], unmarked);
+    return this.rewritten(layout.sizeBytes, [], ({ sums }) =>
+      typeof sums === 'number' ? sums : Int32Array.from(sums, unmarked),
+    );
+  }
+
+  /** A table that has neither a sum nor a history for the blocks with a byte of `ranges`. */
+  without(ranges: ByteRanges): StoredTable {
+    const { layout, directory } = this.content;
+    const isChanged = new Uint8Array(pageCountOf(layout));
+    const partial = new Map<number, Int32Array>();
+    for (const range of joinRanges(ranges.map((one) => touchedBlocks(layout, one)))) {
+      for (const part of unitsOf(range, layout.pageBytes)) {
+        const page = Math.floor(part.offset / layout.pageBytes);
+        const first = (part.offset % layout.pageBytes) / layout.blockBytes;
+        isChanged[page] = 1;
+        if (part.length === rangeOfPage(layout, page).length) {
+          directory.setUnknown(page);
+        } else {
+          const sums = partial.get(page) ?? this.readPage(page);
+          partial.set(page, sums.fill(UNKNOWN_SUM, first, first + blocksIn(layout, part)));
+        }
+      }
+    }
+    for (const [page, sums] of partial) directory.replacePage(page, sums);
+    return this.rewritten(layout.sizeBytes, [], ({ page, sums }) =>
+      isChanged[page] ? null : sums,
+    );
   }
 
   /** Leaves out the blocks from `blocksEnd` on. */
-  #copyRecords(to: JournalRing, next: SumLayout, blocksEnd: number, change?: SumChange): void {
+  #copyRecords(to: JournalRing, next: SumLayout, blocksEnd: number, change?: RecordChange): void {
     const { ring, layout } = this.content;
     const pageBlocks = layout.pageBytes / layout.blockBytes;
     const merged = next.pageBytes / layout.pageBytes;
     let wasUnflushed = true;
     ring.forEachRecord(0, Infinity, (record) => {
       const { page, first } = record;
-      const sums =
-        change && typeof record.sums !== 'number'
-          ? Int32Array.from(record.sums, change)
-          : record.sums;
+      const sums = change ? change(record) : record.sums;
       const count = Math.min(record.count, blocksEnd - page * pageBlocks - first);
       const isUnflushed = ring.isUnflushed(record);
       if (wasUnflushed && !isUnflushed) to.keepCandidates();
@@ -180,7 +209,7 @@ export class StoredTable {
         page: Math.floor(page / merged),
         first: (page % merged) * pageBlocks + first,
       };
-      if (count > 0) to.append({ ...place, count }, sums);
+      if (count > 0 && sums !== null) to.append({ ...place, count }, sums);
       if (!isUnflushed) to.flushed = to.end;
       wasUnflushed = isUnflushed;
     });

@@ -82,7 +82,10 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
     super.plan(input, plan);
     const reason = this.resumed?.adoptedBecause;
     if (reason === undefined) return;
-    const text = `the checksums are compared with the legs before they count, because ${reason}`;
+    const text =
+      input.source === null
+        ? `the checksums are compared with the legs before they count, because ${reason}`
+        : 'the checksums are computed again wherever the source may differ from them';
     this.notes.push(`${input.definition.name}: ${text}`);
   }
 

@@ -176,6 +176,14 @@ test('a growth voids the header only if its directory covers the old journal', (
   expect([0, 16, 200].map(voidsHeader)).toEqual([false, true, false]);
 });
 
+test('a table without some blocks keeps all other sums, whether in pages or in the journal', () => {
+  const { open, expected } = new Client().write(PER_LAP);
+  const table = replay(open.file).without([blocks(3, 15), { offset: 20 * BLOCK + 512, length: 1 }]);
+  const left = [...expected].fill(UNKNOWN_SUM, 3, 18).fill(UNKNOWN_SUM, 20, 21);
+  expect(sumsIn(table)).toEqual(left);
+  expect(sumsIn(replay(fileOf(table, open.file.bytes)))).toEqual(left);
+});
+
 describe('a zone', () => {
   test('is durably open before a write starts', () => {
     const open = new TableInFile();

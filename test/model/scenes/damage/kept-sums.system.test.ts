@@ -10,6 +10,7 @@ import {
   fileAt,
   fs,
   MIB,
+  pass,
   poll,
   scratchDirectory,
   stage,
@@ -114,6 +115,17 @@ describe('checksums that may be older than the data', () => {
     expect(data.equals(await client.read(0, SIZE))).toBe(true);
   });
 
+  test('yield only in the corrupt block of a source, and still protect its neighbor', async () => {
+    const { mirror, legs, data } = await stopped();
+    fileAt(legs[0]).bytes.set(changeBlock(data), WRITTEN);
+    await mirror.activate('--source', '0', '--yes', '--throttle', '16k/s');
+    await mirror.kill();
+    const client = await mirror.serve([], '--throttle', '16k/s');
+    fileAt(legs[0]).bytes.fill(0xbd, WRITTEN + BLOCK, WRITTEN + 2 * BLOCK);
+    expect(data.equals(await client.read(0, SIZE))).toBe(true);
+    expect((await mirror.status()).unverifiedRanges ?? []).toEqual([]);
+  });
+
   test('yield to a source that was changed, also if its resync is interrupted', async () => {
     const summed = await stopped();
     const { mirror, legs, data } = summed;
@@ -123,26 +135,30 @@ describe('checksums that may be older than the data', () => {
     await expectHealed(summed);
   });
 
-  test('name the changes of a source as unverified if a crash interrupts its resync', async () => {
+  test('yield to a source that was changed, also if a crash interrupts its resync', async () => {
     const { mirror, legs, data } = await stopped();
     for (const leg of legs) damage(leg, WRITTEN, changeBlock(data));
     await mirror.activate('--source', '0', '--yes', '--throttle', '16k/s');
     await mirror.kill();
     expect(data.equals(await (await mirror.serve()).read(0, SIZE))).toBe(true);
-    expect((await mirror.status()).unverifiedRanges).toEqual([{ offset: WRITTEN, length: BLOCK }]);
+    expect((await mirror.status()).unverifiedRanges ?? []).toEqual([]);
   });
 
-  test('name a corrupt block that a client wrote before a crash interrupted that resync', async () => {
+  // Until the journal has noted the flush, the block may still have the source's data, which has no checksum.
+  test.each([
+    ['interruptedRanges', 0],
+    ['unverifiedRanges', 200],
+  ])('name a corrupt block that a client wrote before such a crash: %s', async (key, pauseMs) => {
     const { mirror, legs, data } = await stopped();
     for (const leg of legs) damage(leg, 0, Buffer.alloc(BLOCK, 3));
     const client = await mirror.serve([], '--source', '0', '--yes', '--throttle', '16k/s');
     await client.write(WRITTEN, changeBlock(data));
     await client.flush();
+    if (pauseMs > 0) await pass(pauseMs);
     await mirror.kill();
     for (const leg of legs) fileAt(leg).bytes.fill(0xbd, WRITTEN, WRITTEN + BLOCK);
     await (await mirror.serve()).read(WRITTEN, BLOCK);
-    const written = { offset: WRITTEN, length: BLOCK };
-    expect((await mirror.status()).unverifiedRanges).toContainEqual(written);
+    expect((await mirror.status())[key]).toEqual([{ offset: WRITTEN, length: BLOCK }]);
   });
 });
 
