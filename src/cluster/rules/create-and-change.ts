@@ -49,7 +49,7 @@ export interface TableChange {
   readonly shrinks: boolean;
 }
 
-const lacksFrom = (leg: string): string => `lacks/${leg}/from`;
+export const lacksFrom = (leg: string): string => `lacks/${leg}/from`;
 /** The debt of a leg that the administrator has taken offline. It keeps the leg from becoming the primary. */
 const offlineDebt = (leg: string): Put => ({ key: `debt/${leg}/offline`, value: '' });
 const putTable = (table: StoredTable): Put => ({ key: 'table', value: JSON.stringify(table) });

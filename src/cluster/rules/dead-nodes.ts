@@ -7,15 +7,22 @@
  * Several nodes may do this at the same time.
  */
 
-import type { LegIndex } from '../../core/units.ts';
-import { type LegMask, maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
+import { joinRanges } from '../../core/byte-ranges.ts';
+import { RegionGeometry } from '../../core/region-geometry.ts';
+import type { LegIndex, RegionIndex } from '../../core/units.ts';
+import { has, type LegMask, maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
+import { withNote } from '../../schema/damage-record.ts';
+import { lacksFrom } from './create-and-change.ts';
 import { putUnflushed } from './flushed-writes.ts';
-import { formatRegions, parseRegions } from './keys-and-chunks.ts';
+import { type Chunk, formatRegions, parseRegions } from './keys-and-chunks.ts';
 import { silenceMsOf, termsKeys } from './lease-times.ts';
 import { seenBy } from './leg-proof.ts';
+import { unfilledKey } from './log-summary.ts';
+import type { StoredTable } from './log-view.ts';
 import type { IdleMarks, NodeSession } from './node-session.ts';
+import { RECORDS, recordIn, storeDamage } from './shared-damage.ts';
 import { barPolls } from './silent-legs.ts';
-import type { Answer, Progress } from './transaction.ts';
+import type { Answer, Progress, Transaction } from './transaction.ts';
 import {
   all,
   ask,
@@ -126,7 +133,8 @@ export class DeadNodes {
   *#removeFromChunk(number: number, owner: string, indebted: LegMask): Progress<void> {
     const { view } = this.#session;
     const mark = key(`mark/${number}/${owner}`);
-    const reads = [mark, key(`chunk/${number}`)];
+    const ofNewLegs = [all('unfilled/'), ...view.table.legs.map(lacksFrom).map(key), RECORDS];
+    const reads = [mark, key(`chunk/${number}`), ...ofNewLegs];
     for (;;) {
       // Another node may have done it meanwhile.
       const found = yield* ask({ reads });
@@ -139,14 +147,44 @@ export class DeadNodes {
       const mayHaveWritten = find(found, mark.key) || [...chunk.claims.values()].includes(owner);
       chunk.releaseAll(owner, indebted);
       const writes = view.writesOf(number, chunk);
-      const deletes = [...writes.deletes, mark];
-      const puts = mayHaveWritten ? [...writes.puts, putWrote(owner)] : writes.puts;
+      const kept = keepCopiedRegions(found, view.table, view.chunk(number), chunk);
+      const wrote = mayHaveWritten ? [putWrote(owner)] : [];
       const torn = chunk.countTorn() - view.chunk(number).countTorn();
-      if (!(yield* this.#session.commit({ ...writes, puts, deletes })).isCommitted) continue;
+      const { isCommitted } = yield* this.#session.commit({
+        compares: [...writes.compares, ...kept.flatMap(({ compares = [] }) => compares)],
+        puts: [...writes.puts, ...kept.flatMap(({ puts = [] }) => puts), ...wrote],
+        deletes: [...writes.deletes, mark],
+      });
+      if (!isCommitted) continue;
       this.tornCount += torn;
       return;
     }
   }
+}
+
+/**
+ * A debt makes a new leg lack regions that were already copied to it. They would then look like those that it
+ * never had, although it may have their last good copy. So its record lists them as `unexplained`.
+ */
+function keepCopiedRegions(
+  snapshot: Answer,
+  table: StoredTable,
+  before: Chunk,
+  after: Chunk,
+): Partial<Transaction>[] {
+  return table.legs.flatMap((id, leg) => {
+    if (find(snapshot, unfilledKey(id).key) === undefined) return [];
+    // The chunks do not list these regions yet.
+    const addedFrom = Number(find(snapshot, lacksFrom(id))?.value ?? Infinity);
+    const isLost = (region: RegionIndex): boolean =>
+      has((after.missing(region) & ~before.missing(region)) as LegMask, leg as LegIndex);
+    const lost = after.changesFrom(before).filter((one) => one < addedFrom && isLost(one));
+    if (lost.length === 0) return [];
+    const { sizeBytes, regionSizeBytes } = JSON.parse(table.definition);
+    const geometry = RegionGeometry.of(sizeBytes, regionSizeBytes);
+    const ranges = joinRanges(lost.map((region) => geometry.rangeOf(region)));
+    return storeDamage(snapshot, id, withNote(recordIn(snapshot, id), 'unexplained', ranges));
+  });
 }
 
 /**

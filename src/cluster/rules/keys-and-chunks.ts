@@ -16,7 +16,7 @@
  *   chunk/CHUNK         claims; for each leg the regions that are missing there; torn regions
  *   lacks/LEG/CHUNK     exists if regions of the chunk are missing on the leg
  *   lacks/LEG/from      all regions from this one on are missing on the leg (create-and-change.ts)
- *   unfilled/LEG        the leg has never been complete, so it has nothing in the regions that it lacks
+ *   unfilled/LEG        the leg has never been complete, so the regions that it lacks may hold foreign data
  *   former/LEG          the leg was the primary, and nodes may still read it
  *   loss                written when acknowledged writes that were not flushed may be lost
  *   restarted/LEG       it had lost its cache at this revision, but has every flushed write (flushed-writes.ts)

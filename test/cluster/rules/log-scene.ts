@@ -33,7 +33,8 @@ export class LogScene {
   #starts = 0;
 
   constructor({ regionCount = 8, isInSync = true, legs = LEGS } = {}) {
-    const definition = JSON.stringify({ name: 'm0', uuid: 'u0' });
+    const sizes = { sizeBytes: regionCount * 4096, regionSizeBytes: 4096 };
+    const definition = JSON.stringify({ name: 'm0', uuid: 'u0', ...sizes });
     const mirror = { definition, legs, regionCount, isInSync, source: 0 as LegIndex };
     for (const transaction of createMirror(mirror)) {
       assert(this.etcd.commit(transaction, '')?.isCommitted);

@@ -173,3 +173,28 @@ test('a leg is unconfirmed where a dead node had marks, unless it has missed a w
   const syncMap = contents.createSyncMap();
   expect([1, 2].map((region) => syncMap.standingOf(region, 1))).toEqual(['unconfirmed', 'behind']);
 });
+
+test('a new leg keeps a record of the regions that it had got before a node died', () => {
+  const scene = new LogScene({ isInSync: false });
+  const node = scene.join('host1');
+  const state = { primary: 0, missing: B, hasLostPrimary: false } as PersistentState;
+  node.client.begin({ kind: 'writeState', state });
+  node.run();
+  node.claim(2);
+  node.log.complete(2 as RegionIndex, 0);
+  node.mark(5).die();
+  const next = scene.join('host2');
+  scene.now += SILENCE;
+  next.run();
+  expect(scene.keys('chunk/')).toEqual(['chunk/0={"missing":{"b":"0-7"},"torn":"2,5"}']);
+  expect(next.client.contents.damage.loaded[1]?.unexplained).toEqual([block(2)]);
+});
+
+test('widespread corruption outlasts a merge, and ends with a full check on either node', () => {
+  const counted = (failedBlocks: number) => ({ ...NO_DAMAGE, failedBlocks });
+  const [wide, found] = [counted(3000), { ...NO_DAMAGE, wrong: [block(1)] }];
+  expect(mergeDamage(NO_DAMAGE, wide, found)).toMatchObject({ ...found, failedBlocks: 3000 });
+  expect(mergeDamage(NO_DAMAGE, counted(5), found).failedBlocks).toBe(5);
+  expect(mergeDamage(wide, wide, NO_DAMAGE).failedBlocks).toBe(0);
+  expect(mergeDamage(wide, NO_DAMAGE, { ...found, failedBlocks: 3001 }).failedBlocks).toBe(0);
+});

@@ -17,7 +17,7 @@ import { SimulatedDaemon } from './simulated-daemon.ts';
 import { REGION_BLOCKS, SimulatedLeg } from './simulated-leg.ts';
 import type { NetworkOptions } from './simulated-network.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
-import type { Shortcuts } from './simulated-node.ts';
+import { POLICIES, type Shortcuts } from './simulated-node.ts';
 
 const REGIONS = 8;
 /** At the start; the legs differ beyond them. */
@@ -79,8 +79,10 @@ export class SimulatedCluster {
     }
     const legs = this.legs.map(({ id }) => id);
     const isInSync = !options.hasBusyRecovery && this.network.random.chance(0.5);
+    const { regionSizeBytes } = POLICIES;
+    const sizes = { sizeBytes: REGIONS * regionSizeBytes, regionSizeBytes };
     const mirror = {
-      definition: JSON.stringify({ name: 'm0', uuid: 'u0' }),
+      definition: JSON.stringify({ name: 'm0', uuid: 'u0', ...sizes }),
       legs,
       regionCount: FIRST_REGIONS,
       source: legIndex(0),

@@ -29,7 +29,7 @@ import type { SimulatedNetwork } from './simulated-network.ts';
 
 /** So large that an engine recovers only some regions at a time. */
 const BLOCK_BYTES = byteCount(2 * 1024 * 1024);
-const POLICIES = {
+export const POLICIES = {
   legs: [],
   readPolicy: 'primary',
   regionSizeBytes: byteCount(REGION_BLOCKS * BLOCK_BYTES),
