@@ -158,4 +158,14 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'local; write 30208+512 | 3; unplug a; commit 6k+512; mend; trim 28k+4k | 1; unplug a; mend; unplug b; commit 0+512',
   'read: corruption (partial write and missing leg, etcd)':
     'etcd; corrupt a 16k+512; unplug b; commit 17k+512; read 0+48k; stop; advice; read 0+48k',
+  'status: needless grade (named leg, remote)':
+    'remote; kill-daemon; write-directly a 8k+4k; name a source; kill-daemon; boot; backup',
+  'a client writes before a crash interrupts the resync from a changed source':
+    'local; stop; write-directly a 40k+4k; name a source; commit 0+4k; kill-daemon; boot; audit',
+  'status: safe with corruption (partial write and missing leg, etcd)':
+    'etcd; corrupt b 12k+512; destroy a; advice; corrupt b 40k+512; commit 41k+512; audit',
+  'a half-filled leg supplies a block that it had got before a crash':
+    'etcd; corrupt b 12k+512; destroy a; advice; corrupt b 40k+512; commit 41k+512; kill-daemon; audit',
+  'a half-filled leg supplies no block that it never got':
+    'etcd; corrupt b 12k+512; destroy a; advice; commit 0+4k; kill-daemon; audit',
 };
