@@ -225,7 +225,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     check: 'false success',
   },
   'an import does not name the hooks that it cannot restore': {
-    patches: [{ text: 'if (remedy === void 0) return [];', by: 'return [];' }],
+    patches: [{ text: 'if (remedy === void 0) return null;', by: 'return null;' }],
     history: 'an import brings the protections back, or names them',
     check: 'protection',
   },
