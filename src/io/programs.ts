@@ -70,7 +70,7 @@ export async function runProgram(
         if (name === 'stdout') onOutput?.(text);
       });
     }
-    child.stdin?.on('error', () => {}).end(input);
+    child.stdin?.on('error', () => {}).end(input ?? '', encoding ?? 'utf8');
     stop = () => {
       child.on('error', () => {}).kill(killSignal ?? 'SIGKILL');
       if (awaitsEnd) return;

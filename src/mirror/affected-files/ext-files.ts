@@ -27,11 +27,18 @@ import {
 } from './ext-output.ts';
 import { type FileTree, type FoundUses, walkFiles } from './found-uses.ts';
 import { openOverlay, type VolumeData, withData } from './fuse-file.ts';
+import {
+  EXT_RECORD_BYTES,
+  extExtentsIn,
+  type InodeFormat,
+  locateByRecords,
+} from './inode-records.ts';
 import { usedAs } from './owner-report.ts';
 import { LookupFailure, type Programs, runLookup } from './run-program.ts';
 
 /** debugfs cuts a command at 8,191 characters. */
 const NUMBERS_MAX = 512;
+const FIRST_ROUND_BLOCKS = 16;
 /** A walk spends as much time on a file as icheck on so many blocks. */
 const BLOCKS_PER_FILE = 500;
 /** The programs of a walk take as long to start as it spends on so many files. */
@@ -75,6 +82,7 @@ const deviceAt = (startBytes: number): string => `/dev/fd/3?offset=${startBytes}
 class ExtSearch {
   readonly #programs: Programs;
   readonly #fd: number;
+  readonly #startBytes: number;
   readonly #device: string;
   readonly #found: FoundUses;
   readonly #files = new Map<number, InodeFacts>();
@@ -83,6 +91,7 @@ class ExtSearch {
   constructor(programs: Programs, fd: number, startBytes: number, found: FoundUses) {
     this.#programs = programs;
     this.#fd = fd;
+    this.#startBytes = startBytes;
     this.#device = deviceAt(startBytes);
     this.#found = found;
   }
@@ -92,8 +101,9 @@ class ExtSearch {
     const found = this.#found;
     const layout = await this.#readLayout(isSettled);
     const isWalkFaster =
+      found.left.length > FIRST_ROUND_BLOCKS ||
       layout.usedBlocks > (layout.usedInodes + WALK_START_FILES) * BLOCKS_PER_FILE;
-    const first = isWalkFaster ? [] : [16, 128];
+    const first = isWalkFaster ? [] : [FIRST_ROUND_BLOCKS, 128];
     for (const round of [...first, 'walk', 16, 128, NUMBERS_MAX, NUMBERS_MAX] as const) {
       if (found.left.length === 0) return;
       if (round === 'walk') await walkFiles(this.#treeOf(layout), found);
@@ -102,20 +112,26 @@ class ExtSearch {
     if (found.left.length > 0) throw new LookupFailure('too many blocks belong to no named file');
   }
 
-  #treeOf({ blockBytes, hasExtents }: ExtLayout): FileTree {
+  #treeOf({ blockBytes, hasExtents, offsetOfInode }: ExtLayout): FileTree {
     const ask = (command: string, inodes: readonly number[]): Promise<string[]> =>
       this.#ask(
         inodes.map((inode) => `${command} <${inode}>`),
         true,
       );
+    const format: InodeFormat = {
+      recordBytes: EXT_RECORD_BYTES,
+      offsetOf: (inode) => this.#startBytes + offsetOfInode(inode),
+      extentsIn: (record) => extExtentsIn(record, blockBytes),
+    };
     return {
       root: 2,
       list: async (inodes) => (await ask('ls -p', inodes)).map(parseEntries),
       // stat takes five times as long.
-      locate: async (inodes) =>
+      locate: locateByRecords(this.#programs, this.#fd, format, async (inodes) =>
         hasExtents
           ? (await ask('dump_extents', inodes)).map((text) => parseExtents(text, blockBytes))
           : (await ask('stat', inodes)).map((text) => parseInode(text, blockBytes).ranges),
+      ),
     };
   }
 

@@ -12,6 +12,7 @@ export interface ExtLayout {
   readonly usedBlocks: number;
   readonly usedInodes: number;
   readonly hasExtents: boolean;
+  offsetOfInode(inode: number): number;
   readonly metadata: readonly Extent[];
   readonly free: ByteRanges;
   /** The inodes that the file system uses itself. */
@@ -60,8 +61,13 @@ export function parseLayout(text: string): ExtLayout | null {
   });
   const boot = { use: usedAs('metadata', 'boot sector'), ranges: [{ offset: 0, length: 1024 }] };
   const free = capturesOf(dump, /^ {2}Free blocks: (\d.*)$/gm).flatMap((runs) => runs.split(', '));
+  const tables = capturesOf(dump, /Inode table at (\d+)/g).map(Number);
+  const [perGroup, inodeBytes] = [field('Inodes per group'), field('Inode size')];
   return {
     blockBytes,
+    offsetOfInode: (inode) =>
+      (tables[Math.floor((inode - 1) / perGroup)] ?? 0) * blockBytes +
+      ((inode - 1) % perGroup) * inodeBytes,
     sizeBytes: field('Block count') * blockBytes,
     usedBlocks: field('Block count') - field('Free blocks'),
     usedInodes: field('Inode count') - field('Free inodes'),

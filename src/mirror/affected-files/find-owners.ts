@@ -7,6 +7,7 @@
 import fs from 'node:fs';
 import type { ByteRange } from '../../core/byte-ranges.ts';
 import { formatCount } from '../../core/sizes.ts';
+import { findMountPointsAbove } from '../../daemon/attach/attached-use.ts';
 import { pathWithSbin } from '../../io/identity/device-content.ts';
 import { pathAnswers } from '../../io/open/probe-device.ts';
 import { formatCause } from '../../io/syscalls/io-error.ts';
@@ -47,12 +48,9 @@ export function findOwners(
     const status = await mirror.status();
     const sources = legsToRead(status, options.avoid ?? []).map(legSource);
     if (sources.length === 0) sources.push(exportSource(mirror, status, programs));
-    return await searchCopies(
-      programs,
-      sources,
-      { sizeBytes: status.sizeBytes, isLive: status.active },
-      asked,
-    );
+    const { sizeBytes, active: isLive, attached } = status;
+    const mountPoints = isLive && attached ? findMountPointsAbove(attached.device) : [];
+    return await searchCopies(programs, sources, { sizeBytes, isLive, mountPoints }, asked);
   };
   return searchInTime(search, ranges, mirror.caller.env, options);
 }
@@ -70,7 +68,7 @@ export function findOwnersInFiles(
   return searchInTime(search, ranges, env, options);
 }
 
-type MirrorData = Pick<Image, 'sizeBytes' | 'isLive'>;
+type MirrorData = Pick<Image, 'sizeBytes' | 'isLive' | 'mountPoints'>;
 
 type Search = (programs: Programs, ranges: readonly ByteRange[]) => Promise<OwnerReport>;
 

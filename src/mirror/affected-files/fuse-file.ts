@@ -23,6 +23,8 @@ export interface VolumeData {
   readonly pieces: readonly ByteRange[];
   /** Its mirror is active, so it may change while it is read. */
   readonly isLive: boolean;
+  /** Where the file systems of the active mirror are mounted on this machine. */
+  readonly mountPoints: readonly string[];
 }
 
 /** Throws `LookupFailure`. */
@@ -47,7 +49,8 @@ export async function openOverlay(programs: Programs, volume: VolumeData): Promi
       ...extents.map((_, index) => `extents.${index}.locking=off`),
     ];
     const server = ['qemu-nbd', '--snapshot', '--image-opts', options.join(',')];
-    return [file, '--socket-activation', ...server];
+    // Otherwise each program that opens the file would empty its cache.
+    return ['-o', 'kernel_cache', file, '--socket-activation', ...server];
   });
 }
 

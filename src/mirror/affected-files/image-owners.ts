@@ -13,6 +13,7 @@ import type { Owner, Use } from '../../schema/owner.ts';
 import { findBtrfsUses } from './btrfs-files.ts';
 import { findExtUses, isExt } from './ext-files.ts';
 import { FoundUses, moved } from './found-uses.ts';
+import type { VolumeData } from './fuse-file.ts';
 import { readLogicalVolumes } from './logical-volumes.ts';
 import { type OwnerReport, usedAs } from './owner-report.ts';
 import { LookupFailure, type Programs, runLookup } from './run-program.ts';
@@ -25,6 +26,7 @@ export interface Image {
   readonly sizeBytes: number;
   /** Its mirror is active. */
   readonly isLive?: boolean;
+  readonly mountPoints?: VolumeData['mountPoints'];
 }
 
 /** A partition, a logical volume, or the whole of a mirror without a table. */
@@ -158,9 +160,13 @@ class ImageSearch {
         ),
       );
     const found = new FoundUses(convert(this.#left, 'inMirror', 'inVolume'));
-    const { fd, offsetBytes, isLive = false } = this.#image;
+    const { fd, offsetBytes, isLive = false, mountPoints = [] } = this.#image;
     try {
-      await find(this.#programs, { fd, pieces: moved(pieces, offsetBytes), isLive }, found);
+      await find(
+        this.#programs,
+        { fd, pieces: moved(pieces, offsetBytes), isLive, mountPoints },
+        found,
+      );
     } finally {
       const ownerOf = (use: Use): Owner => ({ ...place, content: type, ...use });
       const owned = found.extents.map(({ use, ranges }) => {

@@ -40,6 +40,7 @@ const PACKAGES = {
   unshare: 'util-linux',
   xfs_db: 'xfsprogs',
   xfs_logprint: 'xfsprogs',
+  xfs_spaceman: 'xfsprogs',
   nbdfuse: 'libnbd-bin',
   fusermount3: 'fuse3',
 } as const;

@@ -50,11 +50,7 @@ for (const type of ['ext4', 'xfs', 'btrfs']) {
 
       // The resync cleans the log, so the files at risk then come from its history.
       await mirror.do('activate', 'm', '--detach');
-      if (type === 'xfs') {
-        const whileMounted = await mirror.do('report', 'm');
-        expect(whileMounted).not.toMatch(/No file was found|free space/);
-        expect(whileMounted).toContain('the journal was not replayed');
-      }
+      expect(await filesOf(mirror, 'm')).toEqual(expected);
       await mirror.do('detach', 'm', '--yes');
       expect((await filesOf(mirror, 'm')).paths).toEqual(expected.paths);
     });

@@ -291,3 +291,14 @@ describeUnless(noImageTools ?? noFuse ?? missing('qemu-nbd'))('volumes', () => {
     expect(await linesOf(image, placeOf(image, 1))).toEqual(['partition 1, /x/b']);
   });
 });
+
+describeUnless(noImageTools ?? missing('mkfs.xfs'))('XFS', () => {
+  test('a clean log needs no replay, and so no root', async () => {
+    const image = blankImage(path.join(directory, 'xfs.img'), 320 * MIB);
+    const [source, prototype] = [makeTree(directory, ['a']), path.join(directory, 'prototype')];
+    fs.writeFileSync(prototype, `-\n0 0\nd--755 0 0\nshop.db ---644 0 0 ${source}/a\n$\n`);
+    run('mkfs.xfs', ['-q', '-p', prototype, image]);
+    const lines = await linesOf(image, placeOf(image, 0), sectorAt(319 * MIB));
+    expect(lines).toEqual(['/shop.db', 'free space of xfs']);
+  });
+});
