@@ -15,7 +15,7 @@ import { FAILED_CHECKSUM } from '../io/syscalls/io-error.ts';
 import type { Account, Cause, Difference } from '../schema/account.ts';
 import { hasFindings, isCause, KIND_OF_CAUSE } from '../schema/account-causes.ts';
 import { isBeforeRelease } from '../schema/clock.ts';
-import type { EngineEvent, EventFields, EventName } from '../schema/event.ts';
+import type { EngineEvent, EventFields } from '../schema/event.ts';
 import { differenceOf, textIn } from './account-differences.ts';
 
 const END_OF_CAUSE = { crash: 'compared', leg: 'whole', damage: 'sound' } as const;
@@ -42,52 +42,9 @@ export function foldAccounts(
   // The events of other machines are added late. Those of one machine are in order, whatever its clock did.
   const isMixed = events.some(({ fields }) => 'node' in fields);
   const ordered = isMixed ? events.toSorted((one, other) => elapsed(other.at, one.at)) : events;
-  for (const event of isMixed ? ordered : withLostCrashes(events)) fold.add(event);
+  for (const event of ordered) fold.add(event);
   if (unreported !== undefined) fold.addCrash(unreported.at, null, unreported.text);
   return fold.drafts.map(accountOf);
-}
-
-const SIGNS_OF_LIFE: readonly EventName[] = [
-  'activated',
-  'copies-counted',
-  'in-sync',
-  'check-started',
-];
-/** After one of these, the next activation is no surprise. */
-const ENDS_OF_SERVICE: readonly EventName[] = [
-  'deactivated',
-  'handed-over',
-  'stepped-down',
-  'cut-off',
-  'rejoined',
-];
-
-/** The import of a failback replaces the record that shows a crash, so only the events still show it. */
-function withLostCrashes(events: readonly EngineEvent[]): EngineEvent[] {
-  const starts = events.flatMap(({ event }, index) => (event === 'activated' ? index : []));
-  const lost = new Map<EngineEvent, EngineEvent>();
-  for (const [nth, index] of starts.entries()) {
-    const activation = events[index] as EngineEvent;
-    const before = events.slice(starts[nth - 1] ?? index, index);
-    // Other events may be those of a command, or the first ones of the next daemon.
-    const last = before.findLast(({ event }) => SIGNS_OF_LIFE.includes(event));
-    const { copyBytes, comparedLegs } = activation.fields;
-    if (last === undefined || !copyBytes || comparedLegs !== 0) continue;
-    // Older events are thinned out, so the end of their session may be missing.
-    if (activation.number - (before[0]?.number ?? 0) !== before.length) continue;
-    // `status --alert` records a crash before the next activation, and a daemon after its own.
-    const around = events.slice(index - before.length, starts[nth + 1]);
-    const isTold = ({ event, at, fields }: EngineEvent): boolean =>
-      event === 'crashed' &&
-      (at >= activation.at || elapsed(before[0]?.at, textIn(fields, 'lastAliveAt')) > -1000);
-    if (around.some(isTold)) continue;
-    if (before.some(({ event }) => ENDS_OF_SERVICE.includes(event))) continue;
-    // Just after that event, whose own incident may have ended long before the crash.
-    const fields = { lastAliveAt: new Date(Date.parse(last.at) + 1).toJSON() };
-    const text = 'the previous daemon was not deactivated';
-    lost.set(activation, { ...activation, event: 'crashed', text, fields });
-  }
-  return events.flatMap((event) => [event, lost.get(event) ?? []].flat());
 }
 
 class Fold {

@@ -77,14 +77,12 @@ const FAILBACK = [
 ].map((one, index) => ({ ...one, number: index + 1 }));
 
 test('after a failback, the copies are not known for the time since the crash', () => {
-  const events = FAILBACK.toSpliced(2, 0, event(9, 'crashed', { lastAliveAt: at(5) }));
+  const events = FAILBACK.toSpliced(1, 0, event(9, 'crashed', { lastAliveAt: at(5) }));
   expect(foldAccounts(events)).toMatchObject([{ endedAt: at(10), uncountedMs: 5 * 60_000 }]);
 });
 
-test('a crash has an account although the import of a failback has replaced its record', () => {
-  expect(foldAccounts(FAILBACK)).toMatchObject([
-    { causes: [{ kind: 'crash', foundAt: at(9) }], endedAt: at(10) },
-  ]);
+test('a session whose end is not among the events is no proof of a crash', () => {
+  expect(foldAccounts(FAILBACK)).toEqual([]);
 });
 
 test('the machine that has served one leg alone knows for how long', () => {

@@ -53,6 +53,7 @@ import { readStateFile } from '../../state-dir/state-file.ts';
 import { removeFile } from '../../state-dir/write-file.ts';
 import { type PlannedCreation, refuseExisting, writeNewLog } from './create-mirror.ts';
 import { type CreateOptions, newLogFile } from './plan-mirror.ts';
+import { recordCrash } from './record-crash.ts';
 
 /** What the state directory has of a mirror. */
 export interface StoredMirror {
@@ -195,6 +196,7 @@ export async function prepareUpdate(
   const apply = async (writeRecords: () => void): Promise<void> =>
     whileUnchanged(paths, stored, () => {
       clients.commit();
+      if (hasLegLeftBehind(stored, found)) recordCrash(paths, stored.definition);
       new BackupFile(paths, name).storeLine(brokenBy('the mirror was imported again'));
       // Without a state, the mirror cannot be activated until the last commit.
       startRecord(paths, {
@@ -211,13 +213,7 @@ export async function prepareUpdate(
     });
   const oldLog = stored.definition.log;
   const hasMovedLog = log.type === 'disk' && oldLog.type === 'disk' && oldLog.path !== log.path;
-  const omitted = stored.definition.legs.filter(
-    (leg) => !definition.legs.some((given) => isSameLeg(given, leg)),
-  );
-  const found = await findLegsOf(stored.definition, stored.stateFile, [
-    ...definition.legs,
-    ...omitted,
-  ]);
+  const found = await findOldAndGivenLegs(stored, definition.legs);
   return {
     definition,
     questions: [
@@ -239,6 +235,24 @@ export async function prepareUpdate(
     ],
     apply,
   };
+}
+
+function findOldAndGivenLegs(
+  { definition, stateFile }: StoredMirror,
+  given: MirrorDefinition['legs'],
+): Promise<readonly LabelledLeg[]> {
+  const omitted = definition.legs.filter((leg) => !given.some((one) => isSameLeg(one, leg)));
+  return findLegsOf(definition, stateFile, [...given, ...omitted]);
+}
+
+/**
+ * True in a failback. If all legs are newer than the record, that may be a snapshot of a running
+ * system, which only looks like a crash.
+ */
+function hasLegLeftBehind(stored: StoredMirror, found: readonly LabelledLeg[]): boolean {
+  const newer = found.filter(({ label }) => !isRecorded(stored, label));
+  const legs = stored.stateFile?.legs ?? [];
+  return legs.some(({ uuid }) => !newer.some(({ label }) => label.leg === uuid));
 }
 
 function updatedDefinition(old: MirrorDefinition, planned: PlannedCreation): MirrorDefinition {

@@ -82,6 +82,19 @@ const importIn = (text: string): string => /mirrorctl (import [^;\n]*)/.exec(tex
 beforeEach(bootNewMachine);
 
 describe('after the system was restored', () => {
+  test('a snapshot of the running system is no crash', async () => {
+    const host = hostIn(scratchDirectory());
+    await host.do('create m a b --size 256k');
+    await host.read();
+    host.takeSnapshot();
+    await host.do('deactivate m --yes');
+    await host.use(NEW, 'leg fail m a');
+    host.restore();
+    await host.do('import m a b --yes');
+    await host.read();
+    expect(await host.do('report m')).not.toContain('crashed');
+  });
+
   test.each([
     ['nothing else', [], 'a b'],
     ['one replacement', ['leg replace m a c'], 'b c'],

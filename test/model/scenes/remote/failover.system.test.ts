@@ -60,6 +60,29 @@ test('a second failover asks nothing, although the label no longer names the fir
   expect(await on(second, 'import m b')).toContain('brings the definition of m up to date');
 });
 
+test.each([
+  ['a crash', 1],
+  ['a deactivation whose event was lost', 0],
+])('after %s and a failback, the number of crashes in the report is %i', async (_, count) => {
+  if (count === 0) {
+    const file = path.join(first.stateDir, 'm.events');
+    const events = fs.readFileSync(file);
+    await on(first, 'deactivate m');
+    fs.writeFileSync(file, events);
+    await server.kill('SIGTERM');
+  } else await loseFirstMachine();
+  await on(second, 'import m b');
+  await second.activate();
+  await on(second, 'deactivate m');
+  await server.start();
+  await on(first, `import m a ${server.uri} --yes`);
+  await first.activate();
+  await first.inSync();
+  const { incidents } = JSON.parse(await on(first, 'report m --json'));
+  const causes = incidents.flatMap((one) => one.causes);
+  expect(causes.filter(({ kind }) => kind === 'crash')).toHaveLength(count);
+});
+
 test('the import asks about a leg that is incomplete', async () => {
   await loseFirstMachine();
   const { attributes } = fileAt(server.file);
