@@ -184,12 +184,7 @@ function keptVersion({ isUnresolved, log, source }: Report, account: Account | n
   const sentences = [...new Set([...kept, ...saved])];
   if (isUnresolved && log !== null) {
     const kernel = source === 'log' ? ` On resume, Linux ${prose(log.kernelOnResume)}.` : '';
-    // Only the mirror itself has the checksums that the forecast needs.
-    const choice =
-      source === 'mirror' ? '' : ' Checksums, or a majority of the legs, can overrule the primary.';
-    sentences.push(
-      `None yet. The next activation ${prose(log.mirrorctlOnResume)}.${choice}${kernel}`,
-    );
+    sentences.push(`None yet. The next activation ${prose(log.mirrorctlOnResume)}.${kernel}`);
   }
   return sentences.join(' ') || 'No choice between versions is recorded.';
 }

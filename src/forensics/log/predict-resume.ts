@@ -18,6 +18,8 @@ import { RegionBitset } from '../../engine/log/region-bitset.ts';
 import type { ExaminedLog, MirrorFacts } from './log-excerpt.ts';
 
 const FROM_DEFAULT = 'from the default mirror';
+/** A log records neither whether its mirror has checksums, nor how many legs it has. */
+const UNLESS_OVERRULED = 'unless checksums or a majority choose another leg';
 
 export function predictKernelResume(log: ExaminedLog, regions: RegionCount | null): string {
   const { header, magicOk, roomBytes, blockBytes } = log;
@@ -53,7 +55,7 @@ export function predictResume(
   const copies = restClean ? 0 : copyingDirty(log, regions, bitsKept);
   const source = `${formatRegions(copies)} from the primary`;
   if (copies === 0) return `${BASIS_TEXTS[basis]}copies nothing`;
-  if (!readOnly) return `${BASIS_TEXTS[basis]}copies ${source}`;
+  if (!readOnly) return `${BASIS_TEXTS[basis]}copies ${source}, ${UNLESS_OVERRULED}`;
   return `copies nothing, because the mirror is read-only: reads ${source} only`;
 }
 

@@ -103,7 +103,8 @@ describe('the report', () => {
     expect(dump).toMatchObject({
       ...{ headerState: 'lvm-new', regionCount: 8, dirtyRuns: [{ first: 4, count: 4 }] },
       kernelOnResume: 'copies 4 regions from the default mirror',
-      mirrorctlOnResume: 'uses every bit and copies 4 regions from the primary',
+      mirrorctlOnResume:
+        'uses every bit and copies 4 regions from the primary, unless checksums or a majority choose another leg',
     });
   });
 
@@ -146,7 +147,9 @@ describe('the report on incomplete data', () => {
         ...facts,
         intents: { ...facts.intents, ...intents },
       }).mirrorctlOnResume;
-    expect(outlook({})).toBe('copies 4 regions from the primary');
+    expect(outlook({})).toBe(
+      'copies 4 regions from the primary, unless checksums or a majority choose another leg',
+    );
     expect(outlook({ syncIntent: 'sync' })).toContain('copies 8 regions');
     expect(outlook({ syncIntent: 'nosync' })).toContain('copies nothing');
     expect(outlook({ logIntent: 'init' })).toContain('overwrites it with a new log and copies 8');
@@ -194,7 +197,7 @@ describe('describeDump', () => {
       '           12-15  bytes 6291456 to 8388608',
       '           127  bytes 66584576 to 67108352',
       '   kernel: on resume copies 5 regions from the default mirror',
-      'mirrorctl: the next activation copies 5 regions from the primary',
+      'mirrorctl: the next activation copies 5 regions from the primary, unless checksums or a majority choose another leg',
     ]);
   });
 

@@ -105,7 +105,7 @@ test('describeExplanation ends with what the kernel and mirrorctl would copy', (
   ]);
   expect(text.slice(-2)).toEqual([
     'with this log, the kernel copies 1 region from the default mirror',
-    'with this log, mirrorctl’s next activation copies 1 region from the primary',
+    'with this log, mirrorctl’s next activation copies 1 region from the primary, unless checksums or a majority choose another leg',
   ]);
 });
 
