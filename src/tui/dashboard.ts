@@ -29,7 +29,7 @@ import { THEMES, type Theme } from './theme.ts';
 import { FileLookup } from './watch/file-lookup.ts';
 import { looksAlike } from './watch/looks-alike.ts';
 import { MAP_INTERVAL_MS, MirrorWatch, type Snapshot, type Source } from './watch/mirror-watch.ts';
-import { shownCheck } from './watch/recovery-estimate.ts';
+import { positionOf, shownCheck } from './watch/recovery-estimate.ts';
 
 const SLOW_MAP_INTERVAL_MS = 500;
 const MESSAGE_SECONDS = 6;
@@ -436,7 +436,7 @@ export class Dashboard {
 function findHead({ snapshot: { status }, regionMap }: MirrorWatch): number | null {
   if (status?.activity === 'recovering') return regionMap?.head ?? null;
   const check = status && shownCheck(status);
-  return check ? Math.min(check.nextRegion, check.endRegion - 1) : null;
+  return check ? Math.min(positionOf(check), check.endRegion - 1) : null;
 }
 
 const SLIDER_SETTLE_MS = 400;

@@ -91,7 +91,7 @@ export interface StateDirectory {
   source(name: string): Source;
   /** The lines of `mirrorctl why` below its title; none if the mirror does not answer. */
   explain(name: string, region: number): Promise<readonly ExplainedRow[]>;
-  /** The files first, then other owners; without any, why they are unknown. Never rejects. */
+  /** The files first, then other owners, then why some or all are unknown. Never rejects. */
   files(query: FileQuery, signal: AbortSignal): Promise<readonly string[]>;
   /** The lines of `mirrorctl set` below its heading; each begins with its key. May reject. */
   settings(name: string): Promise<readonly string[]>;

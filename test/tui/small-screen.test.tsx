@@ -18,8 +18,9 @@ function open(status: Partial<MirrorStatus>) {
 }
 
 test('a check has its share in both bars, its position on the map, and a panel', async () => {
+  // Region 40 is slow, and the check has gone past it.
   const check = {
-    ...{ state: 'running', firstRegion: 0, nextRegion: 100, endRegion: 730 },
+    ...{ state: 'running', firstRegion: 0, nextRegion: 40, endRegion: 730 },
     ...{ comparedRegions: 100, skippedRegions: 0 },
     ...{ differentRegions: 2, repairedRegions: 2, unreadableRegions: 0 },
     ...{ bytesPerSecond: 2 ** 20, etaSeconds: 5 },

@@ -59,7 +59,7 @@ export async function openStateDirectory(
     backups: (directory, signal) => listBackups(run, directory, signal),
     source: (name) => daemonSource(open(name)),
     explain: (name, region) => explainRegion(open(name), region).catch(() => []),
-    files: (query, signal) => listFiles(run, query, signal).catch(() => []),
+    files: (query, signal) => listFiles(run, query, signal),
     settings: async (name) => {
       const mirror = open(name);
       return formatSettings(await mirror.settings(), readDefinition(mirror.paths, name)).slice(1);
@@ -147,22 +147,27 @@ function listNames(directory: string): Promise<string[]> {
   return names;
 }
 
-/** Runs a command with `--json`. Notes may stand around its document. */
+/** Runs a command with `--json`. Notes may stand around its document. Throws why the command has failed. */
 async function runForDocument(
   run: StateDirectory['run'],
   words: readonly string[],
   signal: AbortSignal,
-): Promise<{ readonly json: string; readonly output: string }> {
+): Promise<object> {
   let output = '';
   const running = run(words, Infinity, (message) => {
     if ('output' in message) output += message.output;
   });
   signal.addEventListener('abort', () => running.cancel('SIGKILL'));
-  await running.exitCode;
-  return { json: /^\{.*\}$/ms.exec(output)?.[0] ?? '{}', output };
+  const exitCode = await running.exitCode;
+  const [json] = /^\{.*\}$/ms.exec(output) ?? [];
+  if (json === undefined) throw new Error(output.trim() || `exit code ${exitCode}`);
+  const document = JSON.parse(json);
+  if (document.error !== undefined) throw new Error(document.error.message);
+  return document;
 }
 
-async function listFiles(
+/** Never rejects: if the search fails, the only line says why. */
+export async function listFiles(
   run: StateDirectory['run'],
   query: FileQuery,
   signal: AbortSignal,
@@ -171,15 +176,18 @@ async function listFiles(
     'region' in query
       ? ['why', query.name, String(query.region)]
       : ['acknowledge', query.name, '--unverified', '--dry-run'];
-  const { json } = await runForDocument(run, [...words, '--json'], signal);
-  const { owners = [], ownerNotes = [] }: { owners?: OwnedBytes[]; ownerNotes?: string[] } =
-    JSON.parse(json);
-  const names = owners
-    .flatMap((range) => range.owners)
-    .sort((one, other) => Number(other.kind === 'file') - Number(one.kind === 'file'))
-    .map(formatOwner)
-    .filter((name) => name !== '');
-  return (names.length > 0 ? [...new Set(names)] : ownerNotes).map(printable);
+  try {
+    const { owners = [], ownerNotes = [] }: { owners?: OwnedBytes[]; ownerNotes?: string[] } =
+      await runForDocument(run, [...words, '--json'], signal);
+    const names = owners
+      .flatMap((range) => range.owners)
+      .sort((one, other) => Number(other.kind === 'file') - Number(one.kind === 'file'))
+      .map(formatOwner)
+      .filter((name) => name !== '');
+    return [...new Set(names), ...ownerNotes].map(printable);
+  } catch (error) {
+    return [printable(`the search failed: ${(error as Error).message}`)];
+  }
 }
 
 async function listBackups(
@@ -188,10 +196,8 @@ async function listBackups(
   signal: AbortSignal,
 ): Promise<Candidate[]> {
   const words = ['backup', 'list', '--json', '--', directory];
-  const { json, output } = await runForDocument(run, words, signal);
-  const { backups, error } = JSON.parse(json);
-  if (backups === undefined) throw new Error(error?.message ?? output.trim());
-  return backups.toReversed().map(({ name, at, sizeBytes, fault }: ListedBackup) => ({
+  const { backups = [] }: { backups?: ListedBackup[] } = await runForDocument(run, words, signal);
+  return backups.toReversed().map(({ name, at, sizeBytes, fault }) => ({
     value: name,
     detail: `${formatLocalTime(new Date(at))}  ${fault ?? formatBytes(sizeBytes ?? 0)}`,
   }));

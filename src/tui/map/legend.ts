@@ -7,7 +7,7 @@ import { findMachines } from '../../status/machines.ts';
 import { UNKNOWN } from '../format-values.ts';
 import { APPEARANCE_LABELS, FREE_SPACE_LABEL } from '../panels/region-detail.ts';
 import { type MachineWatch, USE } from '../watch/machine-watch.ts';
-import { shownCheck } from '../watch/recovery-estimate.ts';
+import { positionOf, shownCheck } from '../watch/recovery-estimate.ts';
 import {
   countCopiesLeft,
   countDamage,
@@ -110,7 +110,7 @@ function progressItems(status: MirrorStatus, hasHead: boolean): LegendItem[] {
   if (check === null) return hasHead ? [{ colour: HEAD_COLOUR, label: 'recovery position' }] : [];
   return [
     { colour: HEAD_COLOUR, label: 'check position' },
-    { colour: UNCHECKED_COLOUR, label: 'to check', count: check.endRegion - check.nextRegion },
+    { colour: UNCHECKED_COLOUR, label: 'to check', count: check.endRegion - positionOf(check) },
   ];
 }
 

@@ -27,7 +27,7 @@ import { unknownVerdict } from '../../status/verdict/verdict-words.ts';
 import { type FindHoles, HoleWatch } from './hole-watch.ts';
 import { type LogConnection, MachineWatch } from './machine-watch.ts';
 import { calculateSample, type Sample } from './rate-samples.ts';
-import { shownCheck } from './recovery-estimate.ts';
+import { positionOf, shownCheck } from './recovery-estimate.ts';
 import {
   countCopiesLeft,
   countRegions,
@@ -305,8 +305,9 @@ export class MirrorWatch {
     this.regionMap.setDiffersOnlyInFreeSpace(differsOnlyInFreeSpace(status), this.onMap);
     this.regionMap.setKept(status.keptRanges, status.regionSizeBytes, this.onMap);
     this.regionMap.setDamage(damagedRegions(status), this.onMap);
-    const { nextRegion = 0, endRegion = 0 } = shownCheck(status) ?? {};
-    this.regionMap.shades.setUnchecked(nextRegion, endRegion, (first, count) =>
+    const check = shownCheck(status);
+    const [position, end] = check === null ? [0, 0] : [positionOf(check), check.endRegion];
+    this.regionMap.shades.setUnchecked(position, end, (first, count) =>
       this.onMap.changed(first, count),
     );
   }

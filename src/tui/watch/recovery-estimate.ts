@@ -15,6 +15,9 @@ export function shownCheck({ check, activity, active }: MirrorStatus): CheckStat
   return active && isUnfinished && !isResyncing ? check : null;
 }
 
+/** The first region that a check has not reached. Its `nextRegion` stays at a slow region that others have passed. */
+export const positionOf = (check: CheckStatus): number => check.firstRegion + countChecked(check);
+
 export const checkedShare = (check: CheckStatus): number =>
   countChecked(check) / Math.max(1, check.endRegion - check.firstRegion);
 
