@@ -53,7 +53,7 @@ test('after a mismatch, a repair from each leg is offered first', async () => {
   const { app, directory } = openApp(engine);
   await app.until(/DEGRADED/, /M mismatch 3/);
   app.press('n');
-  await app.until(/ 40 mismatch /);
+  await app.until(/ #40 mismatch /);
   app.press('aj');
   await app.until(/Repair from b\.img +mirrorctl check m0 --repair --from 1/);
   app.press('\r');
@@ -81,7 +81,7 @@ test('the region panel shows the output of why for the region under the cursor',
   app.press('\r');
   await app.until(/because: +the log says so[\s\S]*and that is all/);
   app.press('g8\r');
-  expect(await app.until(/ 8 clean [\s\S]*8 of 100: clean/)).not.toContain('because');
+  expect(await app.until(/ #8 clean [\s\S]*8 of 100: clean/)).not.toContain('because');
 });
 
 test('the error message of a failed command is shown as it is', async () => {
@@ -171,7 +171,7 @@ test('keys that arrive together are handled one by one', async () => {
   app.press('\t\t');
   await app.until(/\* Recovery/);
   app.press('g12\x7f3\r');
-  await app.until(/ 13 clean /);
+  await app.until(/ #13 clean /);
 });
 
 test('the help shows only keys that match the search', async () => {
@@ -191,7 +191,7 @@ test('go to region reports invalid input and regions after the last one', async 
   app.press('g100\r');
   await app.until(/the last region is 99/);
   app.press('g@1MiB\r');
-  await app.until(/ 2 clean /);
+  await app.until(/ #2 clean /);
 });
 
 test('S lists all settings on 80x24, and changes one after a confirmation', async () => {

@@ -46,9 +46,9 @@ test('the screen shows damaged and healed regions, errors, coverage and the last
     /S: settings/,
   );
   terminal.press('\t\t\t\tn');
-  await terminal.until(/ 5 damaged /, /damaged:? +8 KiB on b\.img/);
+  await terminal.until(/ #5 damaged /, /damaged:? +8 KiB on b\.img/);
   terminal.press('D');
-  await terminal.until(/ 2 healed /);
+  await terminal.until(/ #2 healed /);
   terminal.press('a');
   await terminal.until(/Repair damaged blocks +mirrorctl check m0 --repair /, /Repair from a/);
 

@@ -64,9 +64,9 @@ test('the dashboard reacts to keys, mouse and resize', async () => {
   const screen = open(80, 24, 'tui', 'm');
   await screen.until(...COMPLETE);
   screen.send('g100\r');
-  await screen.until(/ 100 clean /);
+  await screen.until(/ #100 clean /);
   screen.send('\x1b[<0;8;6M');
-  await screen.until(/ 0 clean /);
+  await screen.until(/ #0 clean /);
   screen.resize(120, 40);
   const text = await screen.until(/region 0: clean[\s\S]*Events/);
   expect(text.split('\n').every((line) => line.length <= 120)).toBe(true);
@@ -109,7 +109,7 @@ test('Ctrl-Z returns to the shell, and fg shows the dashboard again', async () =
   await shell.until((text) => mapOf(text) === mapOf(before));
   expect(shell.isAlternate).toBe(true);
   shell.send('g100\r');
-  await shell.until(/ 100 clean /);
+  await shell.until(/ #100 clean /);
   shell.send('q');
   await shell.until(/shell> \n*$/);
   expect(shell.isAlternate).toBe(false);

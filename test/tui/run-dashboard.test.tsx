@@ -41,7 +41,7 @@ test('a single region out of sync is visible on the map, and n moves the cursor 
   const lines = await dashboard.until(/out of sync 1 /, /^.{7}\.*x\.*$/m);
   expect(lines[MAP_ROW + 3]?.indexOf('x')).toBe(OFFSET_COLUMNS + 21);
   dashboard.press('n');
-  await dashboard.until(/44,017 out of sync/);
+  await dashboard.until(/#44,017 out of sync/);
 });
 
 test('+ shows fewer regions, and 0 shows the whole mirror', async () => {
@@ -57,7 +57,7 @@ test('the wheel zooms, and a click selects a region', async () => {
   const dashboard = new DashboardOnTerminal(new ScriptedEngine(800), 80, 25);
   await dashboard.until(/clean 800/);
   dashboard.press('\x1b[<0;10;7M');
-  await dashboard.until(/ 150 clean /);
+  await dashboard.until(/ #150 clean /);
   dashboard.press('\x1b[<64;10;');
   dashboard.press('7M');
   await dashboard.until(/regions [\d,]+ - [\d,]+ of 800/);

@@ -161,6 +161,6 @@ function formatCursor({ watch, layout }: Dashboard, region: number): string {
   const regionSize = watch.snapshot.status?.regionSizeBytes ?? 0;
   const label = APPEARANCE_LABELS[appearanceOf(watch.regionMap, region)];
   return layout.columns < WIDE_COLUMNS
-    ? `${formatCount(region)} ${label}`
+    ? `#${formatCount(region)} ${label}`
     : `region ${formatCount(region)}: ${label}, offset ${formatCount(region * regionSize)}`;
 }

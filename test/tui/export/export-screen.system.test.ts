@@ -41,7 +41,7 @@ test('an export does not change the screen', async () => {
   expect(await screen.lines()).toEqual(before);
   screen.press('f');
   screen.press('n');
-  const after = await screen.until(/ 40 out of sync/);
+  const after = await screen.until(/ #40 out of sync/);
   // The glyphs of the export are not used.
   expect(after.join('')).not.toMatch(/[■▀▄×·]/);
 });

@@ -61,7 +61,7 @@ test('the title shows the visible regions and the region under the cursor', () =
   expect(titleOf()).toMatch(/^-- 64 MiB, all 128 regions -+$/);
   dashboard.map.setCursor(42);
   dashboard.map.zoom(4);
-  expect(titleOf()).toMatch(/^-- regions 32 - 63 of 128 -+ 42 clean -$/);
+  expect(titleOf()).toMatch(/^-- regions 32 - 63 of 128 -+ #42 clean -$/);
   dashboard.map.order = 'hilbert';
   expect(titleOf()).toMatch(/ of 128, Hilbert curve -/);
 });
