@@ -254,6 +254,12 @@ test.each([
     kind: 'no owner: out-of-sync (crash)',
   },
   {
+    bug: 'a crash is reported after a deactivation',
+    patches: [{ text: 'if (this.#hasCrashed) this.#host.report', by: 'this.#host.report' }],
+    history: 'local; stop; boot; audit',
+    kind: 'report: time of a crash (no other fault)',
+  },
+  {
     bug: 'the record needs a free block',
     patches: [{ text: 'needed <= before.slotBytes', by: 'false' }],
     history: 'local3; fill host1 0; unplug c; commit 45k+512',

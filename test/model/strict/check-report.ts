@@ -4,8 +4,23 @@ import { Failure } from './oracle.ts';
 import { blocksOf } from './pieces.ts';
 import type { Stage } from './stage.ts';
 
-/** The mirror must have read all planted blocks, and no write may have been in flight at a crash. */
-export async function checkReport({ site, faults, desk }: Stage): Promise<void> {
+/** After any history, the report may lack what was lost, but must invent no crash and no difference. */
+export async function checkReportIsTrue(stage: Stage): Promise<void> {
+  const { faults } = stage;
+  const { incidents, causes, msOf, fail } = await readReport(stage);
+  for (const { kind, at, foundAt } of causes) {
+    const isBetween = (atMs: number): boolean =>
+      (at === null || msOf(at) <= atMs + 1) && msOf(foundAt) >= atMs - 1;
+    if (kind === 'crash' && !faults.crashTimesMs.some(isBetween)) throw fail('time of a crash');
+  }
+  const planted = blocksOf(faults.plants.flatMap(({ ranges }) => ranges));
+  const named = incidents.flatMap((one) => one.differences).flatMap(({ ranges }) => ranges);
+  // A crash, or a missing leg, can leave each write on only some of the legs.
+  if (!blocksOf(named).every((block) => planted.includes(block) || faults.written.has(block)))
+    throw fail('bytes that differed');
+}
+
+async function readReport({ site, desk }: Stage) {
   const command = site.machine.start(['report', 'm', '--json'], null, desk ?? site.home);
   const { stdout, stderr, exitCode } = await site.sessionOn(site.home).finish(command);
   if (exitCode !== 0) throw new Failure('report', `exit code ${exitCode}`, null, stderr);
@@ -14,7 +29,13 @@ export async function checkReport({ site, faults, desk }: Stage): Promise<void> 
   const shiftMs = wallClockMs(site.machine.kernel.scheduler) - site.nowMs;
   const msOf = (at: string | null): number => Date.parse(at ?? createdAt) - shiftMs;
   const causes = incidents.flatMap((one) => one.causes);
+  return { incidents, causes, msOf, fail };
+}
 
+/** The mirror must have read all planted blocks, and no write may have been in flight at a crash. */
+export async function checkReport(stage: Stage): Promise<void> {
+  const { site, faults } = stage;
+  const { incidents, causes, msOf, fail } = await readReport(stage);
   const crashes = causes.filter(({ kind }) => kind === 'crash');
   if (crashes.length !== faults.crashTimesMs.length) throw fail('number of crashes');
   for (const [index, atMs] of faults.crashTimesMs.entries()) {

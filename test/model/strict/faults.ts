@@ -21,6 +21,8 @@ export class Faults {
   readonly #previous = new Map<number, { data: Buffer; atMs: number }>();
   readonly crashTimesMs: number[] = [];
   readonly plants: { disk: string; ranges: Range[]; atMs: number }[] = [];
+  /** The blocks that clients have written. */
+  readonly written = new Set<number>();
   /** For how long another machine has served one leg alone. */
   aloneMs = 0;
   #hasCrashedSinceStop = false;
@@ -48,6 +50,7 @@ export class Faults {
 
   beforeWrite(range: Range): void {
     for (const block of blocksOf([range])) {
+      this.written.add(block);
       const { offset } = rangeOf(block);
       const disk = this.#atlas.members.find(({ name }) =>
         this.#oracle.isGood(name, rangeOf(block)),

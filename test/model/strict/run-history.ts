@@ -5,7 +5,7 @@ import type { Machine } from '../machine/machine.ts';
 import type { Disk } from '../several-machines/site.ts';
 import { parseRange, Violation } from '../steps.ts';
 import type { Event } from './atlas.ts';
-import { checkReport } from './check-report.ts';
+import { checkReport, checkReportIsTrue } from './check-report.ts';
 import { Failure } from './oracle.ts';
 import { type Offer, Owner } from './owner.ts';
 import { StrictSite } from './site.ts';
@@ -146,6 +146,7 @@ class Run {
     const [unreadable] = await this.stage.read(ALL);
     if (unreadable !== undefined) throw new Failure('status', 'ok with a read error', unreadable);
     oracle.checkAudited(await this.stage.askStatus());
+    await checkReportIsTrue(this.stage);
   }
 }
 

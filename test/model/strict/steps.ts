@@ -41,7 +41,7 @@
  *   advice                          follows one step of `status --json`
  *   mend                            repairs the hardware, and follows the advice until the health is ok
  *   report                          `report` must name each crash, and exactly the planted blocks
- *   audit                           mends, checks, and reads everything
+ *   audit                           mends, checks, and reads everything; `report` must invent nothing
  *
  * After a request, `boot` or `plug`, `| N` lets the next step begin after N changes of files.
  */
