@@ -3,6 +3,7 @@
 import { type Advice, type Attention, command, prefixed, type Step, step } from '../core/advice.ts';
 import { type ByteRanges, bytesIn, endOf } from '../core/byte-ranges.ts';
 import { MirrorError } from '../core/errors.ts';
+import { commandOf, commandTo } from '../core/operation.ts';
 import { formatBytes, formatCount } from '../core/sizes.ts';
 import { SECTOR_BYTES } from '../core/units.ts';
 import { LOST_RANGES_MAX } from '../engine/trust/bad-bytes.ts';
@@ -26,7 +27,7 @@ export function formatByteRanges(ranges: ByteRanges): string {
 }
 
 export const actionToBringBack = (name: string, leg: string): Step =>
-  step('to bring back the offline leg: ', command`mirrorctl leg clear ${name} ${leg}`);
+  step('to bring back the offline leg: ', commandTo.clear(name, leg));
 
 /**
  * `toAsk`: a step for each leg that may still have the bytes. Unlike `recovery skip`, `dd` asks nothing, and
@@ -51,7 +52,7 @@ const actionToWrite = (first: Advice): Advice =>
   first.length === 0 ? OVERWRITE : [...first, ...prefixed('otherwise ', OVERWRITE)];
 
 const actionToSkip = (name: string): Step =>
-  step('to go on without them: ', command`mirrorctl recovery skip ${name}`);
+  step('to go on without them: ', commandOf({ verb: 'recovery skip', mirror: name }));
 
 /** `offline`: the paths of the legs that could not be asked. */
 export function formatUnreadable(
@@ -72,7 +73,10 @@ export const formatStale = (paths: readonly string[]): string =>
   paths.map((path) => `; ${path} is out of sync there, but may have them`).join('');
 
 export const actionToTakeStale = (name: string, leg: number): Step =>
-  step('to take them, perhaps outdated: ', command`mirrorctl recovery skip ${name} --from ${leg}`);
+  step(
+    'to take them, perhaps outdated: ',
+    commandOf({ verb: 'recovery skip', mirror: name, from: String(leg) }),
+  );
 
 export function lostAttention(ranges: ByteRanges): Attention {
   const action = [...OVERWRITE, ...actionToZero(ranges)];

@@ -1,7 +1,7 @@
 /** What to do about a process that has locked a mirror and does not answer, or that is missing. */
 
 import { type Advice, type Attention, command, step } from '../core/advice.ts';
-import { restartWith } from '../core/operation.ts';
+import { commandTo, restartWith } from '../core/operation.ts';
 import { RELEASE } from '../core/release.ts';
 import { describeAdvice } from '../schema/status/advice-step.ts';
 import type { MirrorStatus, ObservedStatus } from '../schema/status/mirror-status.ts';
@@ -52,7 +52,7 @@ export function findOldDaemon(status: ObservedStatus): Attention | null {
 }
 
 /** Asks the rule of `deactivate`. An older daemon may not know that a deleted leg is needed, so any counts. */
-export const mayEndDaemon = (status: MirrorStatus): boolean =>
+const mayEndDaemon = (status: MirrorStatus): boolean =>
   admit('deactivate', status).answer === 'allow' && !status.legs.some(({ usesOld }) => usesOld);
 
 /** The store does not know that an activation waits on this machine, or that the mirror should be active. */
@@ -69,10 +69,7 @@ export function verdictWithoutDaemon(status: ObservedStatus): Verdict {
     return withNews(status, { problem: null, headline, step: next });
   }
   if (!shouldBeActive) return verdict;
-  const start =
-    service === null
-      ? command`mirrorctl activate ${name} --detach`
-      : command`systemctl start ${service}`;
+  const start = service === null ? commandTo.activate(name) : command`systemctl start ${service}`;
   const next = firstStep(describeAdvice([step('', start)]), legs) ?? 'activate the mirror';
   return withNews(status, { problem: null, headline: 'The daemon is not running', step: next });
 }

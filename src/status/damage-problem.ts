@@ -1,15 +1,9 @@
 /** Words damaged blocks (engine/checksums/judge-blocks.ts), and what to do about them. */
 
-import {
-  type Attention,
-  type CommandWords,
-  command,
-  formatStep,
-  type Step,
-  step,
-} from '../core/advice.ts';
+import { type Attention, command, formatStep, type Step, step } from '../core/advice.ts';
 import { type ByteRanges, bytesIn, joinRanges } from '../core/byte-ranges.ts';
 import type { MirrorError } from '../core/errors.ts';
+import { ANY_LEG, commandTo, restartWith } from '../core/operation.ts';
 import { formatBytes, formatCount } from '../core/sizes.ts';
 import { SUM_BLOCK_BYTES } from '../io/block-sums.ts';
 import { formatErrno } from '../io/syscalls/io-error.ts';
@@ -60,14 +54,13 @@ export function formatDamage(group: DamageGroup, names: readonly string[]): stri
 }
 
 export const actionToRepair = (name: string): Step =>
-  step('to repair: ', command`mirrorctl check ${name} --repair`);
+  step('to repair: ', commandTo.check(name, { repair: true }));
 
 /** `regions`: a run of them; null: all. */
 export function actionToChooseLeg(name: string, regions: string | null = null): Step {
-  const limit = regions === null ? [] : ['--regions', regions];
   return step(
     'to copy from the correct leg: ',
-    command`mirrorctl check ${name} --repair --from LEG ${limit}`,
+    commandTo.check(name, { repair: true, from: ANY_LEG, regions: regions ?? undefined }),
   );
 }
 
@@ -138,28 +131,20 @@ export function sumsFailedAttention(
 export function unreadableSumsAttention(name: string): Attention {
   return {
     status: 'some checksums cannot be read, so their blocks are served without verification',
-    action: [
-      step('if their disk works again: ', command`mirrorctl check ${name}`),
-      actionToMoveSums(name),
-    ],
+    action: [step('if their disk works again: ', commandTo.check(name)), actionToMoveSums(name)],
   };
 }
-
-const restartOf = (name: string): CommandWords[] => [
-  command`mirrorctl deactivate ${name}`,
-  command`mirrorctl activate ${name} --detach`,
-];
 
 const actionToMoveSums = (name: string): Step =>
   step(
     'to move them to another disk: ',
     command`mirrorctl set ${name} checksums-dir=DIR`,
-    ...restartOf(name),
+    ...restartWith(name),
   );
 
 /** `error`: why a mirror that should have checksums was activated without them. */
 export function noSumsAttention(name: string, { message, advice }: MirrorError): Attention {
-  const restart = [...restartOf(name), command`mirrorctl check ${name}`];
+  const restart = [...restartWith(name), commandTo.check(name)];
   const withRestart = (remedy: Step): Step =>
     remedy.sentence === '' || remedy.commands.length > 0
       ? step(remedy.sentence, ...remedy.commands, ...restart)
@@ -176,11 +161,11 @@ export function interimSumsAttention(name: string, file: string): Attention {
   return {
     status: `the disk of the checksums is missing (${file} was not found), so they are kept in the state directory for now`,
     action: [
-      step('mount that disk, then: ', ...restartOf(name)),
+      step('mount that disk, then: ', ...restartWith(name)),
       step(
         'if it is lost, to keep them in the state directory: ',
         command`mirrorctl set ${name} checksums-dir=none`,
-        ...restartOf(name),
+        ...restartWith(name),
       ),
     ],
   };

@@ -21,6 +21,7 @@ import { isOutdatedSum } from '../schema/trouble-record.ts';
 import { dependsOnDeletedLegs } from './deleted-legs.ts';
 import { gradedIn } from './graded-blocks.ts';
 import { findHeldLegs } from './held-legs.ts';
+import { hasMismatch } from './mirror-view.ts';
 import type {
   ActiveObservation,
   InactiveObservation,
@@ -84,8 +85,6 @@ const failedJob = (isScheduled: boolean): Finder =>
 
 const hasUnreadableFile = ({ recordErrors, checkError }: Observation): boolean =>
   recordErrors.length > 0 || checkError !== null;
-
-const hasMismatch = ({ mismatchedRegions }: Observation): boolean => (mismatchedRegions ?? 0) > 0;
 
 /** Otherwise recovery may have ended the mismatch, or will. */
 const isMismatchCertain = ({ inSyncRegions, checkError }: Observation): boolean =>

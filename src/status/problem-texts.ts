@@ -382,7 +382,7 @@ function restoreOrReplace(seen: InactiveObservation, place: LegPlace, leg: numbe
   const replace = step('to replace it: ', commandToReplace(place));
   // A device that is gone may only be unplugged.
   const isLost = code === 'too-small' || (code === 'gone' && !path.startsWith('/dev/'));
-  if (isLost && seen.plan.ok && !place.isIrreplaceable && !seen.needed?.legs.includes(leg))
+  if (isLost && seen.plan.ok && !place.isIrreplaceable)
     return [replace, step(`restore ${quoted(path)} instead, if you can`), ...actionIfMoved(mirror)];
   // The mirror waits for the leg, so say what there is to restore.
   const restore =

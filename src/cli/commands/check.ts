@@ -330,11 +330,11 @@ async function print(
   flags: Flags,
 ): Promise<void> {
   const { name } = mirror;
-  const allowWrites = await check.stepToAllowWrites();
-  const lines = formatCheck(name, report, { hasSums: check.hasChecksums, allowWrites });
+  const ifReadOnly = await check.adviceIfReadOnly();
+  const lines = formatCheck(name, report, { hasSums: check.hasChecksums, ifReadOnly });
   if (report.repairs && report.differing.length > 0 && !check.hasChecksums)
     lines.push(...actionsToGetSums(check.definition).map(formatStep));
-  const pause = report.differing.length > 0 && allowWrites === null ? planPause(mirror) : null;
+  const pause = report.differing.length > 0 && ifReadOnly === null ? planPause(mirror) : null;
   if (pause !== null) {
     lines.push(formatStep(step('before a repair with --from: ', ...pause.before)));
     lines.push(formatStep(step('afterwards: ', ...pause.after)));

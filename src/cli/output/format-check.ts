@@ -8,7 +8,7 @@
  * The columns of the legs show the first digits of the SHA-256 of these bytes.
  */
 
-import { command, formatStep, type Step, step } from '../../core/advice.ts';
+import { type Advice, command, formatStep, step } from '../../core/advice.ts';
 import { printable } from '../../core/printable.ts';
 import { formatBytes, formatCount, formatDuration, formatRegions } from '../../core/sizes.ts';
 import type {
@@ -40,7 +40,7 @@ interface Repairs {
   /** Without checksums, a repair cannot heal the damage that the report lists. */
   readonly hasSums: boolean;
   /** For a read-only mirror, this takes the place of all advice to repair. */
-  readonly allowWrites: Step | null;
+  readonly ifReadOnly: Advice | null;
 }
 
 export function formatCheck(name: string, report: CheckReport, repairs: Repairs): string[] {
@@ -214,10 +214,10 @@ function remarkLines(name: string, report: CheckReport): string[] {
 }
 
 function adviceLines(name: string, report: CheckReport, repairs: Repairs): string[] {
-  const { hasSums, allowWrites } = repairs;
+  const { hasSums, ifReadOnly } = repairs;
   const isDamaged = unrepairedIn(report).length > 0;
   if (!isDamaged && countMismatches(report) === 0) return [];
-  if (allowWrites !== null) return [formatStep(allowWrites)];
+  if (ifReadOnly !== null) return ifReadOnly.map(formatStep);
   if (isDamaged) return [adviseOnDamage(name, hasSums && mayRepairHelp(report))];
   return report.legs.length === 1 ? [] : adviseOnMismatches(name, report);
 }

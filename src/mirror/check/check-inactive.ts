@@ -16,10 +16,8 @@
  * wins against the checksums in the regions that recovery copies.
  */
 
-import { step } from '../../core/advice.ts';
 import { NO_BYTES } from '../../core/byte-ranges.ts';
 import { attempt, MirrorError } from '../../core/errors.ts';
-import { commandTo } from '../../core/operation.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import { type LegIndex, legIndex } from '../../core/units.ts';
 import { type ActivationRequest, requestFromSettings } from '../../daemon/activation-request.ts';
@@ -55,6 +53,8 @@ import { HealthFile, TroubleFile } from '../../state-dir/health-file.ts';
 import { lockMirror } from '../../state-dir/mirror-lock.ts';
 import { filePath, type StatePaths } from '../../state-dir/paths.ts';
 import { wantsChecksums } from '../../state-dir/settings-file.ts';
+import { viewWith } from '../../status/mirror-view.ts';
+import { findRefusal } from '../../status/planner.ts';
 import { readFacts } from '../../store/files/read-facts.ts';
 import { checkReadOnly, type ReadOnlyCheck } from '../../store/files/read-only-check.ts';
 import type { MirrorFacts, PreparedActivation } from '../../store/mirror-store.ts';
@@ -291,10 +291,10 @@ function isWhole({ definition }: MirrorFacts, { first, end }: CheckOptions): boo
 function refuseRepair(facts: MirrorFacts, check: CheckOptions): void {
   const { definition, plan, touched } = facts;
   const { name } = definition;
-  if (definition.readOnly) {
+  const refusal = findRefusal(viewWith(definition), { verb: 'check', repair: true });
+  if (refusal !== null) {
     const message = `cannot repair ${name}: it is not active, and read-only`;
-    const hint = [step('activate it first: ', commandTo.activate(name, { readWrite: true }))];
-    throw new MirrorError('ENGINE_UNREACHABLE', message, { mirror: name }, hint);
+    throw new MirrorError('ENGINE_UNREACHABLE', message, { mirror: name }, refusal.advice);
   }
   if (plan.ok || (check.repairFrom === null && touched)) return;
   const isOverruled = check.repairFrom !== null && isWhole(facts, check);

@@ -7,10 +7,10 @@
  * An interruption pauses the check in both cases.
  */
 
-import { command, type Step, step } from '../../core/advice.ts';
+import { type Advice, command, step } from '../../core/advice.ts';
 import { between } from '../../core/byte-ranges.ts';
 import { expected, MirrorError } from '../../core/errors.ts';
-import { commandsToAllowWrites, commandTo } from '../../core/operation.ts';
+import { commandTo } from '../../core/operation.ts';
 import { isRepair, isSameCheck, isUnfinished } from '../../daemon/check/check-recorder.ts';
 import { onlyFromPrimary } from '../../daemon/check/shared-repair.ts';
 import type { CheckRequest } from '../../daemon/control/protocol/messages.ts';
@@ -21,7 +21,9 @@ import { hasProblem } from '../../schema/status/diagnosis.ts';
 import { isOnline, type LegStatus } from '../../schema/status/mirror-status.ts';
 import { readCheckFile } from '../../state-dir/check-file.ts';
 import { wantsChecksums } from '../../state-dir/settings-file.ts';
-import { mayEndDaemon } from '../../status/daemon-problem.ts';
+import { actionToRepair } from '../../status/damage-problem.ts';
+import { type MirrorView, viewWith } from '../../status/mirror-view.ts';
+import { advise, findRefusal } from '../../status/planner.ts';
 import type { PreparedActivation } from '../../store/mirror-store.ts';
 import type { AllowedCheck, MirrorAccess } from '../mirror-access.ts';
 import { presentDefinition } from '../present-definition.ts';
@@ -109,25 +111,25 @@ export class MirrorCheck {
     await this.#mirror.ask(request, 'done');
   }
 
-  /** What must happen before a repair. Null: the mirror is not read-only. */
-  async stepToAllowWrites(): Promise<Step | null> {
-    const { name, readOnly } = this.definition;
-    const found = this.isActive ? await this.#mirror.activeStatus().catch(expected) : null;
-    const status = found instanceof MirrorError ? null : found;
-    if (!(status?.readOnly ?? readOnly)) return null;
-    if (status !== null && !mayEndDaemon(status))
-      return step('to see what the legs need first: ', command`mirrorctl status ${name}`);
-    const commands = commandsToAllowWrites(name, status !== null);
-    return step('to repair it, allow writes first: ', ...commands);
+  /** What takes the place of all advice to repair. Null: the mirror is not read-only. */
+  async adviceIfReadOnly(): Promise<Advice | null> {
+    const view = await this.#view();
+    return view.isReadOnly ? advise(view, [actionToRepair(this.definition.name)]).action : null;
+  }
+
+  async #view(): Promise<MirrorView> {
+    const status = this.isActive ? await this.#mirror.activeStatus().catch(expected) : null;
+    if (status === null || status instanceof MirrorError) return viewWith(this.definition);
+    const mustStayActive = hasProblem(status, ['legs-deleted'], { ifUnknown: false });
+    const facts = { isActive: true, isReadOnly: status.readOnly, mustStayActive };
+    return viewWith(this.definition, facts);
   }
 
   /** What a repair of an inactive mirror copies or overwrites besides its findings. Throws if it is refused. */
   async plan(request: StartCheck): Promise<Pick<PreparedActivation, 'notes' | 'loss'>> {
-    const allowWrites = this.isActive && isRepair(request) ? await this.stepToAllowWrites() : null;
-    if (allowWrites !== null) {
-      const { name } = this.definition;
-      throw new MirrorError('NOT_PERMITTED', `${name} is read-only`, {}, [allowWrites]);
-    }
+    const wish = { verb: 'check', repair: true } as const;
+    const refusal = this.isActive && isRepair(request) && findRefusal(await this.#view(), wish);
+    if (refusal) throw refusal;
     if (this.isActive && request.repairFrom !== null)
       await this.#refuseStaleLeg(request.repairFrom);
     if (this.isActive || !isRepair(request)) return { notes: [], loss: null };
