@@ -312,13 +312,14 @@ function findIntact(input: PlanInput, legs: RecognizedLegs): ByteRanges[] {
   return definition.legs.map((_, leg) => {
     const record = stateFile?.legs[leg];
     if (!isKnown || record === undefined || blank.includes(legIndex(leg))) return NO_BYTES;
-    if (record.missesSince !== null) return record.intact ?? NO_BYTES;
     // The next flush of a client that has waited must reach what the crash has left in its cache.
     const one = found[leg];
     const isInDoubt =
       isMissing(one) || one?.mayHaveLostCache || findCacheLoss(record, one) !== null;
-    const mayLoseWrites = stateFile?.open && isInDoubt && !input.hasNoClients;
-    return mayLoseWrites ? NO_BYTES : [{ offset: 0, length: definition.sizeBytes }];
+    if (stateFile?.open && isInDoubt && !input.hasNoClients) return NO_BYTES;
+    const whole = [{ offset: 0, length: definition.sizeBytes }];
+    // The mirror may have shrunk since the ranges were stored.
+    return record.missesSince === null ? whole : commonBytes(record.intact ?? NO_BYTES, whole);
   });
 }
 

@@ -141,10 +141,11 @@ export function recognizeLegs(
   const outdated = findNewerLabels(definition, stateFile, found, offline, verdicts);
   const isOwn = (leg: LegIndex): boolean =>
     isMember(uuid, records[leg], found[leg], verdicts[leg], claims[leg]);
+  const blank = indices.filter(needsCopy);
   return {
-    stateFile,
+    stateFile: stateFile && withoutIntact(stateFile, blank),
     verdicts,
-    blank: indices.filter(needsCopy),
+    blank,
     inDoubt: indices.filter((leg) => services[leg] === 'serves-in-doubt'),
     ambiguous,
     members: indices.filter(isOwn),
@@ -153,6 +154,15 @@ export function recognizeLegs(
     outdated,
     newest: findNewest(mirror, found),
   };
+}
+
+/** A blank leg has none of the data that its record lists as intact. */
+function withoutIntact(stateFile: StateFile, blank: readonly number[]): StateFile {
+  if (!blank.some((leg) => stateFile.legs[leg]?.intact)) return stateFile;
+  const legs = stateFile.legs.map((record, leg) =>
+    blank.includes(leg) ? { ...record, intact: undefined } : record,
+  );
+  return { ...stateFile, legs };
 }
 
 function describeDiverged(

@@ -6,6 +6,7 @@ import { byteCount, legIndex } from '../../../src/core/units.ts';
 import type { PlanInput } from '../../../src/engine/activation/activation-plan.ts';
 import { planActivation } from '../../../src/engine/activation/activation-plan.ts';
 import { UNRECOGNIZABLE } from '../../../src/engine/identity/judge-leg.ts';
+import { recognizeLegs } from '../../../src/engine/identity/recognize-legs.ts';
 import {
   encodeLogHeader,
   LOG_MAGIC,
@@ -105,6 +106,32 @@ describe('a leg that was written while the mirror was inactive', () => {
 
   test('can be overwritten from the leg that the administrator names', () => {
     expect(plan({ ...input, source: legIndex(0) })).toMatchObject({ primary: 0, copyRegions: 128 });
+  });
+});
+
+describe('the intact ranges of a stale leg', () => {
+  const MIB = 2 ** 20;
+  const withIntact = (intact) => {
+    const stored = stateFile(1);
+    return { ...stored, legs: stored.legs.with(1, { ...stored.legs[1], intact }) };
+  };
+  const stored = withIntact([{ offset: 0, length: MIB }]);
+  const intactOf = (input) => plan({ stateFile: stored, ...input }).intact[1];
+
+  test('do not count after a crash if the leg may have lost its cache', () => {
+    expect(intactOf({})).toEqual([{ offset: 0, length: MIB }]);
+    expect(intactOf({ found: FOUND.with(1, { ...FOUND[1], mayHaveLostCache: true }) })).toEqual([]);
+  });
+
+  test('end with a mirror that has shrunk', () => {
+    const stateFile = withIntact([{ offset: MIB, length: HOME.sizeBytes }]);
+    expect(intactOf({ stateFile })).toEqual([{ offset: MIB, length: HOME.sizeBytes - MIB }]);
+  });
+
+  test('are forgotten if the leg is blank', () => {
+    const legs = HOME.legs.with(1, { ...HOME.legs[1], stage: 'joining' });
+    const { blank, stateFile } = recognizeLegs({ ...HOME, legs }, stored, FOUND);
+    expect([blank, stateFile.legs[1].intact]).toEqual([[1], undefined]);
   });
 });
 
