@@ -160,7 +160,8 @@ export class SweepPath {
     this.#isSweeping = true;
     const began = this.#state.now;
     const relist = this.#beginRelist();
-    this.#state.trust.beginSweep();
+    // Only kept extents gain from that, and each zone costs a write of the state file.
+    if (this.#state.kept.isWanted) this.#state.trust.noteResynced();
     const end = (isDurable: boolean): void => {
       const { now } = this.#state;
       this.#isSweeping = false;

@@ -515,8 +515,8 @@ export class Trust {
     return this.#intact?.covers(range, this.#map.allLegs) ?? true;
   }
 
-  /** Call it before the flush of a sweep. */
-  beginSweep(): void {
+  /** Before the flush of a sweep: lets stale legs regain the zones that are resynced. */
+  noteResynced(): void {
     this.#intact?.noteResynced(this.#resyncingLegs);
   }
 

@@ -341,14 +341,16 @@ export class WritePath {
   }
 
   #admit(piece: WritePiece): void {
-    const { regionHash, log, syncMap, eras, kept } = this.#state;
+    const { regionHash, log, syncMap, eras, kept, members } = this.#state;
+    // Copies all over the mirror would complete no extent, and their claims would end those of other nodes.
+    // But a write that is blocked by a failure waits for its copy.
+    const hurriedLegs = kept.isWanted ? members.undecidedLegs : syncMap.allLegs;
     eras?.noteWrite(piece);
     for (let region = piece.first; region <= piece.last; region = (region + 1) as RegionIndex) {
       const epoch =
         regionHash.beginWrite(region) ?? regionHash.recordMark(region, log.mark(region));
       piece.epoch = Math.max(piece.epoch, epoch);
-      // Copies all over the mirror would complete no extent, and their claims would end those of other nodes.
-      if (syncMap.behindLegs(region) !== NO_LEGS && !kept.isWanted)
+      if (intersection(syncMap.behindLegs(region), hurriedLegs) !== NO_LEGS)
         this.#scheduler.prioritize(region);
     }
   }

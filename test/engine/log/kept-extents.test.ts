@@ -99,9 +99,13 @@ test('a failed leg misses only what is written, and only that stays marked', () 
 });
 
 /** Leg 1 is new, and its rebuild is paused after the first `copied` regions. */
-function rebuild(copied) {
+function rebuild(copied, options = {}) {
   const outOfSync = Array.from({ length: REGIONS }, (_, region) => [region, 1]);
-  const mirror = create(9, { outOfSync, options: { recoveriesMax: 1 } });
+  const mirror = create(9, { outOfSync, options: { recoveriesMax: 1, ...options } });
+  return copyUntil(mirror, copied);
+}
+
+function copyUntil(mirror, copied) {
   mirror.feed({ kind: 'resumeRecovery' });
   while (mirror.engine.state.syncMap.inSyncCount < copied - 1)
     mirror.tick(1).end(mirror.inFlight[0]);
@@ -109,23 +113,32 @@ function rebuild(copied) {
 }
 
 test('during a rebuild, extents are kept in the part that is copied', () => {
-  const { kept, trust } = scatter(rebuild(600)).engine.state;
+  const { kept, trust } = scatter(scatter(rebuild(600))).engine.state;
   const copied = { offset: 0, length: 2 * EXTENT * REGION_BYTES };
   expect(kept.keptRanges).toEqual([copied]);
   // So a crash leaves the new leg unconfirmed there, and not behind.
   expect(trust.stored.intact[1]).toEqual([{ offset: 0, length: 600 * REGION_BYTES }]);
 });
 
-test('beside many scattered writes, a rebuild copies in order, so that it completes extents', () => {
-  const mirror = rebuild(100);
-  for (let region = 0; region < 20; region += 1)
-    mirror.write(region, region * 4 * REGION_BYTES, 512);
+/** Makes marks costly, then writes to region 900, and returns what the rebuild copies next. */
+function nextCopy(mirror) {
+  for (let write = 0; write < 20; write += 1) mirror.write(write, write * 4 * REGION_BYTES, 512);
   mirror.write(20, 900 * REGION_BYTES, 512).endAll();
-  expect(mirror.feed({ kind: 'resumeRecovery' }).tick(1).inFlight.join()).toMatch(/^copy 100\b/);
+  return mirror.feed({ kind: 'resumeRecovery' }).tick(1).inFlight.join();
+}
+
+test('beside many scattered writes, a rebuild copies in order, so that it completes extents', () => {
+  expect(nextCopy(rebuild(100))).toMatch(/^copy 100\b/);
+});
+
+test('the region of a write that a failure blocks is still copied first', () => {
+  const mirror = rebuild(100, { holdOnFailure: true });
+  mirror.engine.state.members.recordError(1, 'write');
+  expect(nextCopy(copyUntil(mirror, 110))).toMatch(/^copy 900\b/);
 });
 
 test('an extent is released when the leg that is being rebuilt misses a write in it', () => {
-  const mirror = scatter(rebuild(600));
+  const mirror = scatter(scatter(rebuild(600)));
   mirror.engine.state.trust.missWrite(3, 0b10);
   const second = { offset: EXTENT * REGION_BYTES, length: EXTENT * REGION_BYTES };
   expect(wait(mirror, 1).engine.state.kept.keptRanges).toEqual([second]);
