@@ -110,9 +110,8 @@ export function recognizeLegs(
   const taken = isNew ? findTakenLegs(definition, found) : [];
   const judged = found.map((leg, index): LegJudgement | null => {
     const reason = taken[index];
-    return reason
-      ? { kind: 'foreign', reason }
-      : leg && judgeLeg(mirror, records[index] ?? null, leg);
+    if (reason) return { kind: 'foreign', reason };
+    return leg && judgeLeg(mirror, records[index] ?? null, leg);
   });
   const claims = findClaims(definition, records, found, judged);
   const services = claims.map((claim) => claim && judgeAmong(claim, claims));
