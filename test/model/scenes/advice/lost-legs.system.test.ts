@@ -64,3 +64,23 @@ test('no refusal advises a restart while only deleted legs have the data', async
     expect(stderr).not.toContain('deactivate');
   }
 });
+
+test('a mirror that may not start degraded advises replacing a deleted leg', async () => {
+  const { mirror, legs } = await summedMirror(2);
+  await mirror.inSync();
+  await mirror.do('deactivate', 'm', '--yes');
+  await mirror.do('set', 'm', 'degraded=no');
+  fs.rmSync(legs[1]);
+  const { verdict } = await mirror.status();
+  expect(verdict.step).toBe('to replace it: mirrorctl leg replace m 1.img NEW');
+  await mirror.do('leg', 'replace', 'm', '1.img', `${legs[1]}.new`, '--yes');
+  // The old leg leaves only after the rebuild, so the setting must be overruled once.
+  expect((await mirror.status()).attention.action).toContain(
+    'mirrorctl activate m --degraded auto --detach',
+  );
+  await mirror.do('activate', 'm', '--degraded', 'auto', '--detach');
+  await poll(async () => (await mirror.status()).legs.map(({ path }) => path)).toEqual([
+    legs[0],
+    `${legs[1]}.new`,
+  ]);
+});
