@@ -57,6 +57,7 @@ import { viewWith } from '../../status/mirror-view.ts';
 import { findRefusal } from '../../status/planner.ts';
 import { readFacts } from '../../store/files/read-facts.ts';
 import { checkReadOnly, type ReadOnlyCheck } from '../../store/files/read-only-check.ts';
+import { acceptCheckedLegs } from '../../store/files/touched-legs.ts';
 import type { MirrorFacts, PreparedActivation } from '../../store/mirror-store.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 
@@ -93,9 +94,11 @@ export async function checkInactive(
       definition,
       unopened,
       { paths, plan, sums: usable, keepsReport: true, report: record },
-      request,
+      // A check that was interrupted may have passed its regions before the legs were touched.
+      facts.touched ? { ...request, anew: true } : request,
       watcher,
     );
+    if (facts.touched) acceptCheckedLegs(paths, definition, facts.touched, { report, offline });
     const faults = definition.legs.map((_, leg) => {
       if (unopened.has(legIndex(leg))) return 'does not exist';
       return offline.includes(leg) ? 'is offline' : null;

@@ -3,8 +3,8 @@
  * `touch` and deduplicators change the stamp, but no data. Reading the legs can tell, if the mirror
  * has checksums or a leg that is untouched.
  *
- *   compare ─ all match ─▶ record the new stamps, and go on
- *              └ otherwise the change may be deliberate: LEG_CHANGED
+ *   an activation or a full check ─ all match ─▶ record the new stamps
+ *                                 └ otherwise the change may be deliberate: LEG_CHANGED
  */
 
 import { type Advice, prefixed, step } from '../../core/advice.ts';
@@ -14,6 +14,7 @@ import { ANY_LEG, commandTo } from '../../core/operation.ts';
 import { legIndex } from '../../core/units.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { createTable } from '../../daemon/active-table.ts';
+import type { CheckResult } from '../../daemon/check/check-in-process.ts';
 import type { ActivationPlan, PlanInput } from '../../engine/activation/activation-plan.ts';
 import {
   findIntactLegs,
@@ -93,7 +94,7 @@ export async function admitTouchedLegs(
   available: AvailableDevices,
   mayWrite: boolean,
 ): Promise<PlanInput> {
-  const { paths, name, comparison } = request;
+  const { paths, comparison } = request;
   const { definition } = input;
   const touched = findTouchedLegs(paths, input);
   if (touched === null) return input;
@@ -116,6 +117,27 @@ export async function admitTouchedLegs(
     throw changedError(definition, touched, report);
   }
   if (!mayWrite) return { ...input, stateFile: plan.stateFile };
+  return { ...input, stateFile: acceptStamps(paths, definition, touched) };
+}
+
+/** After a check of the inactive mirror. If it has proved the legs, the next activation need not compare them. */
+export function acceptCheckedLegs(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  touched: TouchedLegs,
+  { report, offline }: CheckResult,
+): void {
+  const isFinished = report.state === 'finished' && report.end - report.first === report.regionCount;
+  if (isFinished && !hasFindings(report) && offline.length === 0)
+    acceptStamps(paths, definition, touched);
+}
+
+function acceptStamps(
+  paths: StatePaths,
+  definition: MirrorDefinition,
+  touched: TouchedLegs,
+): StateFile {
+  const { plan } = touched;
   // The check may have cleared records of damage.
   const checked = findStateFile(paths, definition)?.legs ?? [];
   const accepted = plan.stateFile as StateFile;
@@ -130,10 +152,10 @@ export async function admitTouchedLegs(
         : damage,
     };
   });
-  // If this activation ends early, the next one does not see that the legs were touched.
-  removeSideFile(filePath(paths, name, 'changes'));
+  // From now on, no activation sees that the legs were touched.
+  removeSideFile(filePath(paths, definition.name, 'changes'));
   writeStateFile(paths, definition, { ...accepted, legs });
-  return { ...input, stateFile: { ...accepted, legs } };
+  return { ...accepted, legs };
 }
 
 /** Where the sums decide nothing, as after a crash, clients read the primary. */
@@ -154,9 +176,10 @@ export function touchedError(
   if (left !== null && (left.differing.length > 0 || (left.damage ?? []).length > 0)) {
     return changedError(definition, touched, left);
   }
-  const next = 'the next activation compares the legs, and goes on if their data is unchanged';
-  const activate = commandTo.activate(definition.name);
-  return refusal(definition, touched, [next], [step('to compare them: ', activate)]);
+  const next = 'the next activation compares the legs, and continues if their data is unchanged';
+  // Unlike the activation, a check is not refused if they differ.
+  const check = commandTo.check(definition.name);
+  return refusal(definition, touched, [next], [step('to compare them now: ', check)]);
 }
 
 const hasFindings = ({ tally, damage = [] }: CheckReport): boolean =>

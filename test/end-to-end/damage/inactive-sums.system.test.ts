@@ -5,6 +5,18 @@ import { BLOCK, damage, SIZE, summedMirror } from '../support/summed-mirror.ts';
 
 const touch = (leg: string): void => utimesSync(leg, new Date(), new Date(Date.now() + 5_000));
 
+test('after a full check has proved touched legs, the activation does not compare them again', async () => {
+  const { mirror, legs } = await summedMirror(2);
+  await mirror.do('deactivate', 'm', '--yes');
+  legs.forEach(touch);
+  await mirror.do('check', 'm', '--regions', '0');
+  expect((await mirror.status()).problems).toContain('activation-refused');
+  await mirror.do('check', 'm');
+  expect((await mirror.status()).problems).not.toContain('activation-refused');
+  const activated = await mirror.run('activate', 'm', '--detach');
+  expect(activated).toMatchObject({ exitCode: 0, stderr: expect.not.stringContaining('comparing') });
+});
+
 test('touched legs keep their checksums, and a damaged one is not copied over the other', async () => {
   const { mirror, data, legs } = await summedMirror(2);
   await mirror.do('deactivate', 'm', '--yes');
@@ -12,7 +24,7 @@ test('touched legs keep their checksums, and a damaged one is not copied over th
   const { attention, verdict, advice } = await mirror.status();
   expect(attention.status).toContain('the next activation compares');
   expect(verdict.text).toMatch(/^\S+ may have been changed\. It is not known/);
-  expect(advice[0]?.command).toEqual(['activate', 'm', '--detach']);
+  expect(advice[0]?.command).toEqual(['check', 'm']);
   const activated = await mirror.run('activate', 'm', '--detach');
   expect(activated).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('comparing') });
   expect((await mirror.status()).checksums?.coveredBytes).toBe(SIZE);
