@@ -57,7 +57,7 @@ import { viewWith } from '../../status/mirror-view.ts';
 import { findRefusal } from '../../status/planner.ts';
 import { readFacts } from '../../store/files/read-facts.ts';
 import { checkReadOnly, type ReadOnlyCheck } from '../../store/files/read-only-check.ts';
-import { acceptCheckedLegs } from '../../store/files/touched-legs.ts';
+import { acceptCheckedLegs, missingBeside } from '../../store/files/touched-legs.ts';
 import type { MirrorFacts, PreparedActivation } from '../../store/mirror-store.ts';
 import type { MirrorAccess } from '../mirror-access.ts';
 
@@ -80,7 +80,7 @@ export async function checkInactive(
   try {
     const facts = await (await mirror.store()).read();
     const { definition } = facts;
-    const absent = findAbsentLegs(definition);
+    const absent = [...findAbsentLegs(definition), ...missingBeside(facts.touched)];
     const plan = planCheck(facts, absent, await findUnfilledLegs(facts));
     const sums = findSums(paths, facts);
     const unopened = errorsFor(definition, absent);

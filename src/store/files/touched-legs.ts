@@ -11,7 +11,7 @@ import { type Advice, prefixed, step } from '../../core/advice.ts';
 import { type ByteRanges, bytesIn, commonBytes, joinRanges } from '../../core/byte-ranges.ts';
 import { aboutMirror, attempt, MirrorError } from '../../core/errors.ts';
 import { ANY_LEG, commandTo } from '../../core/operation.ts';
-import { legIndex } from '../../core/units.ts';
+import { type LegIndex, legIndex } from '../../core/units.ts';
 import type { ActivationRequest } from '../../daemon/activation-request.ts';
 import { createTable } from '../../daemon/active-table.ts';
 import type { CheckResult } from '../../daemon/check/check-in-process.ts';
@@ -127,9 +127,16 @@ export function acceptCheckedLegs(
   touched: TouchedLegs,
   { report, offline }: CheckResult,
 ): void {
-  const isFinished = report.state === 'finished' && report.end - report.first === report.regionCount;
-  if (isFinished && !hasFindings(report) && offline.length === 0)
+  const isFinished =
+    report.state === 'finished' && report.end - report.first === report.regionCount;
+  const missing: readonly number[] = missingBeside(touched);
+  if (isFinished && !hasFindings(report) && offline.every((leg) => missing.includes(leg)))
     acceptStamps(paths, definition, touched);
+}
+
+/** The legs without which touched legs are compared. */
+export function missingBeside(touched?: TouchedLegs | null): LegIndex[] {
+  return touched?.plan.verdicts.flatMap((one, leg) => (one === null ? [legIndex(leg)] : [])) ?? [];
 }
 
 function acceptStamps(
