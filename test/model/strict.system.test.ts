@@ -49,6 +49,7 @@ const PASSING = {
     'remote; commit 0+4k; power-cut host1; failover; commit 0+4k; sleep 240; failback; mend; sleep 10; report',
   'the advised comparison of a changed leg': 'local; stop; write-directly b 36k+4k; try 0',
   'that comparison without a third leg': 'local3; stop; unplug c; write-directly b 36k+4k; try 1',
+  'the former contents of a new leg are no damage': 'etcd; commit 32k+4k; destroy b; audit',
   'a rollback': 'local; backup; commit 0+4k; backup; commit 4k+4k; rollback; audit',
 };
 

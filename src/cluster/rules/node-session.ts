@@ -268,7 +268,8 @@ export class NodeSession {
   /** Reads all that `continueFrom` needs. It advances `seq`, so no delayed transaction commits afterwards. */
   *readLog(): Progress<Answer> {
     const gapKeys = GAP_KEYS.filter((range) => CONTENTS.every((other) => other.key !== range.key));
-    const others = [all('former/'), all('debt/'), key('loss'), RESTARTED, UNFLUSHED, CHOSEN];
+    const ofLegs = [all('former/'), all('debt/'), all('unfilled/'), RESTARTED, UNFLUSHED];
+    const others = [...ofLegs, key('loss'), CHOSEN];
     const damage = [RECORDS, MISMATCHES, VERSIONS, REPORTERS];
     const reads = [...this.#identity, ...CONTENTS, ...others, ...damage, ...gapKeys, key('alone')];
     return yield* this.commitSurely(() => ({ reads }));

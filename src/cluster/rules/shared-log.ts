@@ -22,6 +22,7 @@ import {
   SECTOR_BYTES,
 } from '../../core/units.ts';
 import { valueRuns } from '../../core/value-runs.ts';
+import { type LegMask, NO_LEGS } from '../../engine/leg-mask.ts';
 import type {
   DirtyLog,
   LogEpoch,
@@ -87,14 +88,14 @@ export class SharedLog implements DirtyLog {
   #clearsInFlight = new WaitingClears();
   #nextEpoch: LogEpoch = 1;
 
-  readonly isTorn: (region: RegionIndex) => boolean;
+  readonly tornLegs: (region: RegionIndex) => LegMask;
 
   constructor(
     outOfSync: Uint16Array,
     isUsedByOthers = true,
-    isTorn: SharedLog['isTorn'] = () => false,
+    tornLegs: SharedLog['tornLegs'] = () => NO_LEGS,
   ) {
-    this.isTorn = isTorn;
+    this.tornLegs = tornLegs;
     this.traits = {
       hasOtherWriters: true,
       isUsedByOthers,

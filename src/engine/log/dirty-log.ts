@@ -23,6 +23,7 @@
  * sync; here the engine does (engine/trust/sync-map.ts).
  */
 import type { RegionCount, RegionIndex } from '../../core/units.ts';
+import type { LegMask } from '../leg-mask.ts';
 
 /** Counts log writes; a mark becomes durable with the write of its epoch. */
 export type LogEpoch = number;
@@ -98,8 +99,11 @@ export interface DirtyLog {
   /** Marks up to this epoch are durable. */
   readonly durableEpoch: LogEpoch;
   isClean(region: RegionIndex): boolean;
-  /** True if a node has died with a mark there, and the region was not copied since. Only a shared log knows. */
-  isTorn?(region: RegionIndex): boolean;
+  /**
+   * If a node has died with a mark there, and the region was not copied since: the legs that it may have written.
+   * Only a shared log knows.
+   */
+  tornLegs?(region: RegionIndex): LegMask;
   cleanCount(): RegionCount;
   /**
    * Returns the epoch with which the mark becomes durable. It has passed if the bit was 0 on disk.

@@ -497,8 +497,8 @@ export class RecoveryPath {
       return;
     }
     // The log forgets that the region was torn once any leg has been copied.
-    if (this.#state.log.isTorn?.(region))
-      trust.keepDifferences([geometry.rangeOf(region)], without(outOfSync, targets));
+    const torn = intersection(this.#state.log.tornLegs?.(region) ?? NO_LEGS, outOfSync);
+    if (torn !== NO_LEGS) trust.keepDifferences([geometry.rangeOf(region)], without(torn, targets));
     this.#speed.recordStart(geometry.lengthOf(region), now);
     const copy: RegionCopy = {
       region,

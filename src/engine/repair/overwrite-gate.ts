@@ -85,7 +85,8 @@ export function ownBytes(
 ): ByteRanges {
   const { trust, log, damage } = state;
   // After a debt, a leg is behind in all that a dead node had marked, whatever it has missed.
-  const isOwn = has(union(leaving, trust.legsWithVersions(region)), leg) || log.isTorn?.(region);
+  const torn = log.tornLegs?.(region) ?? NO_LEGS;
+  const isOwn = has(union(union(leaving, torn), trust.legsWithVersions(region)), leg);
   if (reason !== 'resync' || isOwn) return [range];
   const record = damage.of(leg);
   const noted = [...doubtedBytes(record), ...(record.unexplained ?? NO_BYTES)];
