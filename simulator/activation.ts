@@ -193,6 +193,7 @@ function openSums(
   const isKept = resumed !== null && typeof resumed !== 'string';
   const kept = isKept ? resumed.table : StoredTable.create(layout, SIMULATED_HASH, false, place);
   if (!isKept) sums.erase();
+  sums.moveJournal(kept.place);
   sums.write(kept.takeChanges().parts, 0, () => true);
   sums.device.flush(sums.device.flushPoint);
   const { sizeBytes, pageBytes } = layout;
@@ -206,7 +207,7 @@ function openSums(
     isOpen: true,
     sizeBytes,
     pageBytes,
-    journal: place,
+    journal: kept.place,
   };
   const table = new SumTable(kept.data, SIMULATED_HASH, true, scenario.checksums?.cachedPages);
   if (scenario.checksums?.wastesSectors) wasteSectors(table);

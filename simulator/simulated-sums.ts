@@ -121,7 +121,7 @@ export class SimulatedFile {
 export class SimulatedSums extends SimulatedFile {
   readonly layout: SumLayout;
   /** Where the journal is. */
-  readonly place: ByteRange;
+  place: ByteRange;
   /** Null before the first activation. */
   header: SumsHeader | null = null;
   /** The blocks that must have a sum, with the write that gave it (checksum-checker.ts). */
@@ -137,9 +137,21 @@ export class SimulatedSums extends SimulatedFile {
   clone(): SimulatedSums {
     const journalSectors = this.place.length / SECTOR_BYTES;
     const copy = new SimulatedSums(this.layout, journalSectors, this.device.clone());
+    copy.place = this.place;
     copy.header = this.header;
     copy.guarded = new Map(this.guarded);
     return copy;
+  }
+
+  /** A table that is rewritten gets its journal at another place, with which the file ends. */
+  moveJournal(place: ByteRange): void {
+    if (place.offset === this.place.offset && place.length === this.place.length) return;
+    const { contents } = this.device;
+    const length = endOf(place) / SECTOR_BYTES;
+    this.device = new SimulatedDevice(
+      Array.from({ length }, (_, at) => contents[at] ?? EMPTY_SECTOR),
+    );
+    this.place = place;
   }
 
   erase(): void {

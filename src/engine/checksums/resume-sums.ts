@@ -1,6 +1,6 @@
 /**
  * Decides at an activation how far the stored checksums still describe the data. Where they may be old, the
- * blocks are undecided, so an old checksum fails no read (pick-version.ts). Only a named source discards any.
+ * blocks are undecided, so an old checksum fails no read (pick-version.ts). Only `withoutOutdated` drops any.
  *
  *   case                                                   undecided                     journal
  *   ────────────────────────────────────────────────────── ───────────────────────────── ──────────
@@ -8,6 +8,7 @@
  *   it has crashed                                         marked regions in open zones  complete
  *   the file may be a copy; the log was overruled          everything                    incomplete
  *   the mirror was used without the file                   everything                    outdated
+ *   a source was named that may have other data            see `findAgeOfSource`         outdated
  */
 
 import {
@@ -77,7 +78,7 @@ type FoundFacts = SumsFacts & Pick<PlanInput, 'found'>;
 interface Age {
   readonly reason: string;
   readonly isOutdated: boolean;
-  /** Only for a named source. Absent: everywhere. */
+  /** Absent: everywhere. */
   readonly ranges?: ByteRanges;
 }
 
@@ -97,18 +98,30 @@ export function resumeSums(
   const age = findAge(stored, facts, plan);
   if (age !== null && found.every((leg) => leg?.isEmpty)) return 'the legs are empty';
   const { table, doubt } = replayCrash(stored, facts, plan);
-  if (age === null) return { table: resizeSums(table, definition.sizeBytes), doubt };
-  const { reason } = age;
-  if (facts.source !== null) {
-    // No old sum could win against the source, and after a crash it would call the owner's changes corrupt.
-    const overruled = commonBytes(age.ranges ?? wholeOf(table.layout), wholeOf(table.layout));
-    const undecided = withoutBytes(doubt.undecided, overruled);
-    const rest = undecided.length === 0 ? NO_DOUBT : { ...doubt, undecided };
-    return adoptTable(table.without(overruled), definition.sizeBytes, rest, reason);
-  }
+  if (age === null)
+    return { table: resizeSums(withoutOutdated(table, facts), definition.sizeBytes), doubt };
+  const undecided = joinRanges([...doubt.undecided, ...(age.ranges ?? wholeOf(definition))]);
   const isOutdated = age.isOutdated || doubt.isOutdated;
-  const wider = { undecided: wholeOf(definition), isIncomplete: true, isOutdated };
-  return adoptTable(table, definition.sizeBytes, wider, reason);
+  const wider = { undecided, isIncomplete: true, isOutdated };
+  const next = facts.source === null ? table : table.withNewSector();
+  return adoptTable(next, definition.sizeBytes, wider, age.reason);
+}
+
+/**
+ * After a crash, a block that fails its checksum on the only up-to-date leg is unverified. If the checksum was
+ * known to be outdated, that would be a false alarm about the owner's own change. So these checksums end, except
+ * where the crashed session has written. If its journal does not show where, all stay.
+ */
+function withoutOutdated(table: StoredTable, facts: FoundFacts): StoredTable {
+  const { stateFile } = facts;
+  if (!stateFile?.open || !stateFile.isOutdated) return table;
+  const upToDate = stateFile.legs.filter(({ missesSince }) => missesSince === null);
+  // A growth copies the records, and with that hides which session has written them.
+  const hasGaps = wasVoid(facts) || stateFile.unjournaled || stateFile.grownFrom !== undefined;
+  const written = upToDate.length > 1 || hasGaps ? null : table.findLastWrites();
+  if (written === null) return table;
+  const undecided = commonBytes(stateFile.hints ?? NO_BYTES, wholeOf(table.layout));
+  return table.without(withoutBytes(undecided, written));
 }
 
 /** For a table that may be older than the data. */

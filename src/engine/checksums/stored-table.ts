@@ -43,6 +43,8 @@ export class StoredTable {
   #newRing: Uint8Array | null = null;
   /** The new directory lies where the file still has its ring. */
   #coversOldRing = false;
+  /** The last sector is to be written with the number of the next session. */
+  #claimsLastSector = false;
 
   private constructor(directory: SumDirectory, journal: StoredJournal, read: ReadFile) {
     const { layout, words, hash } = directory;
@@ -128,8 +130,10 @@ export class StoredTable {
     const bytes = this.#newRing;
     this.#newRing = null;
     const ring = bytes === null ? [] : [{ offset: this.place.offset, bytes }];
+    const last = this.content.ring.lastSector;
+    const claimed = this.#claimsLastSector ? this.content.ring.partsOf(last, last) : [];
     return {
-      parts: [...ring, ...this.content.directory.takeChanges()],
+      parts: [...ring, ...claimed, ...this.content.directory.takeChanges()],
       last: this.place,
       voidsHeader: bytes !== null && this.#coversOldRing,
     };
@@ -140,6 +144,15 @@ export class StoredTable {
    * are whole with both sizes. Its journal gets another place, and `change` is applied to its records.
    */
   rewritten(sizeBytes: number, open: ByteRanges = [], change?: RecordChange): StoredTable {
+    return this.#rewrite(sizeBytes, open, change, false);
+  }
+
+  #rewrite(
+    sizeBytes: number,
+    open: ByteRanges,
+    change: RecordChange | undefined,
+    endsSector: boolean,
+  ): StoredTable {
     const { layout, directory } = this.content;
     const isMerged = resizedLayout(layout, sizeBytes).pageBytes !== layout.pageBytes;
     const read = isMerged ? readingAhead(this.#read) : this.#read;
@@ -152,6 +165,7 @@ export class StoredTable {
     const round = sizeBytes === layout.sizeBytes ? Math.ceil : Math.floor;
     this.#copyRecords(ring, next.layout, round(commonBytes / layout.blockBytes), change);
     setZones(next.layout, ring.zones, [...this.openRanges, ...open]);
+    if (endsSector && ring.lastSector + 1 < ring.sectorCount) ring.beginSector();
     const table = StoredTable.#withRing(next, ring, next.withChangedPages(this.#read));
     table.#coversOldRing = overlaps([directoryRange(next.layout)], this.place);
     return table;
@@ -167,6 +181,28 @@ export class StoredTable {
     return this.rewritten(layout.sizeBytes, [], ({ sums }) =>
       typeof sums === 'number' ? sums : Int32Array.from(sums, unmarked),
     );
+  }
+
+  /** The same table, in which the next session has a sector of its own from the start, for `findLastWrites`. */
+  withNewSector(): StoredTable {
+    const { ring } = this.content;
+    const hasOne = ring.isLastEmpty && ring.lastSector > ring.tail;
+    const table = hasOne ? this : this.#rewrite(this.layout.sizeBytes, [], undefined, true);
+    table.#claimsLastSector = table.content.ring.isLastEmpty;
+    return table;
+  }
+
+  /** The blocks whose sums the last process has changed. Null: the journal no longer shows all of them. */
+  findLastWrites(): ByteRanges | null {
+    const { ring, layout } = this.content;
+    const from = ring.findLastSession();
+    if (from === null || this.isDamaged) return null;
+    const written: ByteRange[] = [];
+    ring.forEachRecord(from, Infinity, ({ page, first, count }) => {
+      const offset = page * layout.pageBytes + first * layout.blockBytes;
+      written.push({ offset, length: count * layout.blockBytes });
+    });
+    return joinRanges(written);
   }
 
   /** A table that has neither a sum nor a history for the blocks with a byte of `ranges`. */

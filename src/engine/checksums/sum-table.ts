@@ -193,6 +193,7 @@ export class SumTable {
     if (!this.isWritable) return;
     for (const part of unitsOf(range, this.layout.pageBytes)) {
       const index = this.#pageOf(part.offset);
+      if (this.content.uniformSum(index) === ZERO_SUM) continue;
       const isUniform = !this.mayHaveData(part.offset);
       const page = isUniform ? null : this.#cache.obtain(index);
       if (isUniform || (page?.isUnread === false && this.hasUnknown(part)))
@@ -239,7 +240,7 @@ export class SumTable {
     const { page: index, count } = blocks;
     const isFill = typeof sums === 'number';
     invariant(isFill || from + count <= sums.length, 'each block gets its own checksum');
-    if (isFill && content.uniformSum(index) === sums) return;
+    if (isFill && this.#needsNoRecord(index, sums)) return;
     const blockCount = blocksOfPage(this.layout, index);
     const staysFull = sums !== UNKNOWN_SUM && content.knownIn(index) === blockCount;
     // Only a page in memory is counted exactly.
@@ -250,6 +251,12 @@ export class SumTable {
     if (page !== null) change(page, blocks, sums, from);
     if (page === null || page.isUnread) content.estimate(blocks, sums !== UNKNOWN_SUM);
     else if (!staysFull || page.known < blockCount) content.count(index, page.known);
+  }
+
+  /** After a crash, only its record shows that a client has zeroed an undecided block (resume-sums.ts). */
+  #needsNoRecord(page: number, sum: Sum): boolean {
+    if (this.content.uniformSum(page) !== sum) return false;
+    return sum === UNKNOWN_SUM || !this.journal.zones.hasHeld;
   }
 
   #loaded(offset: number): SumPage {

@@ -82,10 +82,7 @@ export class KeptSums extends KeptFile<SumsStart, SumsContent> {
     super.plan(input, plan);
     const reason = this.resumed?.adoptedBecause;
     if (reason === undefined) return;
-    const text =
-      input.source === null
-        ? `the checksums are compared with the legs before they count, because ${reason}`
-        : 'the checksums are computed again wherever the source may differ from them';
+    const text = `the checksums are compared with the legs before they count, because ${reason}`;
     this.notes.push(`${input.definition.name}: ${text}`);
   }
 

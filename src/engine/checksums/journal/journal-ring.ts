@@ -195,6 +195,14 @@ export class JournalRing {
     this.#visit(from, Math.min(end, this.end), (_, position) => use(this.#recordAt(position)));
   }
 
+  /** Where the sectors of the last process begin. Null: a checkpoint may have taken some of its records. */
+  findLastSession(): number | null {
+    const sessionOf = (sector: number): number => this.#wordsOf(sector)[HEADER.session] as number;
+    let first = this.#lastSector;
+    while (first > this.tail && sessionOf(first - 1) === sessionOf(first)) first -= 1;
+    return first === this.tail ? null : first * SECTOR_WORDS;
+  }
+
   /** The pages that have a record before the position `end`, in ascending order. */
   pagesBefore(end: number): Int32Array {
     const isFound = new Uint8Array(this.#newest.length);

@@ -10,7 +10,6 @@ import {
   fileAt,
   fs,
   MIB,
-  pass,
   poll,
   scratchDirectory,
   stage,
@@ -115,6 +114,13 @@ describe('checksums that may be older than the data', () => {
     expect(data.equals(await client.read(0, SIZE))).toBe(true);
   });
 
+  test('stay in place when a changed source is named', async () => {
+    const { mirror, legs, data } = await stopped();
+    damage(legs[0], WRITTEN, changeBlock(data));
+    await mirror.activate('--source', '0', '--yes', '--throttle', '16k/s');
+    expect((await mirror.status()).checksums?.coveredBytes).toBe(SIZE);
+  });
+
   test('yield only in the corrupt block of a source, and still protect its neighbor', async () => {
     const { mirror, legs, data } = await stopped();
     fileAt(legs[0]).bytes.set(changeBlock(data), WRITTEN);
@@ -144,21 +150,16 @@ describe('checksums that may be older than the data', () => {
     expect((await mirror.status()).unverifiedRanges ?? []).toEqual([]);
   });
 
-  // Until the journal has noted the flush, the block may still have the source's data, which has no checksum.
-  test.each([
-    ['interruptedRanges', 0],
-    ['unverifiedRanges', 200],
-  ])('name a corrupt block that a client wrote before such a crash: %s', async (key, pauseMs) => {
+  test('name a corrupt block that a client wrote before a crash interrupted that resync', async () => {
     const { mirror, legs, data } = await stopped();
     for (const leg of legs) damage(leg, 0, Buffer.alloc(BLOCK, 3));
     const client = await mirror.serve([], '--source', '0', '--yes', '--throttle', '16k/s');
     await client.write(WRITTEN, changeBlock(data));
     await client.flush();
-    if (pauseMs > 0) await pass(pauseMs);
     await mirror.kill();
     for (const leg of legs) fileAt(leg).bytes.fill(0xbd, WRITTEN, WRITTEN + BLOCK);
     await (await mirror.serve()).read(WRITTEN, BLOCK);
-    expect((await mirror.status())[key]).toEqual([{ offset: WRITTEN, length: BLOCK }]);
+    expect((await mirror.status()).unverifiedRanges).toEqual([{ offset: WRITTEN, length: BLOCK }]);
   });
 });
 
