@@ -332,8 +332,9 @@ export function unusableLegAttention(seen: InactiveObservation): ProblemText | n
   const status = `leg ${definition.legs[leg]?.path} ${faults[leg]?.text}`;
   const action = actionForUnusableLeg(seen, leg);
   if (leg === awaited && needed !== undefined) {
-    // The first step stays the first, because it needs no judgement.
-    const ways = action.toSpliced(1, 0, stepToStartAlone(definition, needed.degraded, 'starts'));
+    // The first step needs no judgement, so it stays the first, unless the leg is being replaced anyway.
+    const at = definition.legs[leg]?.stage === 'leaving' ? 0 : 1;
+    const ways = action.toSpliced(at, 0, stepToStartAlone(definition, needed.degraded, 'starts'));
     return { status, action: ways, headline: 'The mirror cannot start without LEG', leg };
   }
   const all = faults.map((fault, index) => fault && headlineOfFault(seen, index));

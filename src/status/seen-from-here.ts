@@ -5,6 +5,7 @@
 
 import { type Advice, type Step, step } from '../core/advice.ts';
 import { type Operation, operationsIn } from '../core/operation.ts';
+import { quoted } from '../core/printable.ts';
 import { healthWith } from '../schema/status/diagnosis.ts';
 import type { MirrorStatus, WaitingActivation } from '../schema/status/mirror-status.ts';
 import { lifetimeErrorsOf } from '../state-dir/disk-errors.ts';
@@ -26,7 +27,7 @@ export function seenFromHere(
 ): MirrorStatus {
   const status = withObstacles(paths, withOwnDisk(paths, withLifetimeErrors(paths, reported)));
   const action = withServiceCommands(
-    prepare(withoutActivation(status, waiting)),
+    prepare(withoutTakeover(status, withoutActivation(status, waiting))),
     servicesIn(paths),
   );
   if (action === status.advice) return status;
@@ -75,6 +76,20 @@ function withoutActivation({ advice }: MirrorStatus, waiting: WaitingActivation 
   if (waiting === null || !advice.some(activates)) return advice;
   const wait = step('the activation on this machine continues by itself');
   return advice.flatMap((one): Advice => (activates(one) ? [...waiting.advice, wait] : [one]));
+}
+
+/** After the deactivation another machine would have the mirror, and `--source` would be refused. */
+function withoutTakeover({ nodes, standbys }: MirrorStatus, advice: Advice): Advice {
+  const others = [...nodes.filter(({ alive }) => alive), ...standbys].filter(({ local }) => !local);
+  const restartsFromLeg = (way: Step): boolean =>
+    operationsIn(way).some(({ verb }) => verb === 'deactivate') &&
+    operationsIn(way).some(({ source }) => source !== undefined);
+  if (others.length === 0 || !advice.some(restartsFromLeg)) return advice;
+  const hosts = [...new Set(others.map(({ host }) => quoted(host)))].join(' and ');
+  const first = step(
+    `to go on with the version of another leg, first deactivate the mirror on ${hosts}; \`status\` then prints the command`,
+  );
+  return [...advice.filter((way) => !restartsFromLeg(way)), first];
 }
 
 /** A problem of the mirror itself keeps the text, because the disk cannot work before it has ended. */

@@ -168,4 +168,6 @@ export const ONCE_FAILED: Readonly<Record<string, string>> = {
     'etcd; corrupt b 12k+512; destroy a; advice; corrupt b 40k+512; commit 41k+512; kill-daemon; audit',
   'a half-filled leg supplies no block that it never got':
     'etcd; corrupt b 12k+512; destroy a; advice; commit 0+4k; kill-daemon; audit',
+  'refused: activate --source exits with 75 for leg-failed (etcd)':
+    'etcd3; stop; write-directly c 28k+4k; boot; power-cut host1; look; boot; try 2',
 };
