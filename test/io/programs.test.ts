@@ -28,9 +28,10 @@ describe.each([
   });
 });
 
-test('a program gets its input, and its output can have any bytes', async () => {
-  const { output } = await runProgram('cat', [], { input: 'é', encoding: 'latin1' });
-  expect(output).toBe('\xc3\xa9');
+test('the input and the output of a program can have any bytes', async () => {
+  const bytes = { input: '\xe9\xff', encoding: 'latin1' };
+  expect((await runProgram('od', ['-An', '-tx1'], bytes)).output.trim()).toBe('e9 ff');
+  expect((await runProgram('cat', [], bytes)).output).toBe('\xe9\xff');
 });
 
 test('a blocking run ends at its time limit', () => {
