@@ -82,7 +82,7 @@ test('each step of the advice is run, and a refusal of any of them is reported',
     (await tryEveryAdvice(one, ['local', 'unplug b'], new Set())).map(({ kind }) => kind);
   expect(new Set(await kindsOn(machine))).toEqual(new Set([null]));
   // That step is not the first one, so the owner never follows it.
-  const misspelled = { text: 'verb: "leg replace"', by: 'verb: "leg remove"' };
+  const misspelled = { text: /"leg replace"(?=,\s*mirror,\s*args: \[leg,)/, by: '"leg remove"' };
   expect(await kindsOn(new Machine(plantBugs(PROGRAM, [misspelled])))).toContainEqual(
     expect.stringMatching(/^refused: leg remove/),
   );
