@@ -14,7 +14,10 @@ test('after a full check has proved touched legs, the activation does not compar
   await mirror.do('check', 'm');
   expect((await mirror.status()).problems).not.toContain('activation-refused');
   const activated = await mirror.run('activate', 'm', '--detach');
-  expect(activated).toMatchObject({ exitCode: 0, stderr: expect.not.stringContaining('comparing') });
+  expect(activated).toMatchObject({
+    exitCode: 0,
+    stderr: expect.not.stringContaining('comparing'),
+  });
 });
 
 test('touched legs keep their checksums, and a damaged one is not copied over the other', async () => {
