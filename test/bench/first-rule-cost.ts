@@ -25,7 +25,7 @@ const COUNTED_WRITES = 200;
 const DEPTHS = [1, 32];
 const MARK = /(?<=beginWrite\(region\) \?\? regionHash\.recordMark\(region, )log\.mark\(region\)/;
 /** Both builds must recover in the same order, which the one with kept extents has by this condition. */
-const PRIORITY = '&& kept.isEmpty';
+const PRIORITY = 'kept.isWanted ?';
 
 interface Contender {
   readonly name: string;
@@ -92,7 +92,7 @@ function buildWithoutRule(home: string): string {
   if (!MARK.test(code) || !code.includes(PRIORITY))
     throw new Error('write-path.ts marks in another way: adapt MARK');
   const unmarked = code.replace(MARK, 'this.#state.syncMap.isInSync(region) ? $& : 0');
-  writeFileSync(worker, unmarked.replace(PRIORITY, '&& false'));
+  writeFileSync(worker, unmarked.replace(PRIORITY, 'true ?'));
   return path.join(home, 'bin/mirrorctl');
 }
 
