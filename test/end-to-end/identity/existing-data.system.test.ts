@@ -443,11 +443,11 @@ describe('the commands of docs/existing-data.md work for', () => {
   const chapters: Record<string, [files: Record<string, Uint8Array>, content: Uint8Array]> = {
     'A disk with data': [{ sdb: data, sdc: blank(data.length) }, data],
     'An md RAID 1': [disks('md-crash'), md],
-    'A mirror of LVM': [disks('lvm-raid1'), lvm],
+    'An LVM mirror': [disks('lvm-raid1'), lvm],
     'Images of whole disks': [{ 'sdb.img': pair('md-crash').a, 'sdc.img': pair('md-crash').b }, md],
-    'The disks of DRBD': [{ sdb: drbd, sdc: drbd }, data],
-    'The image of a virtual machine': [{ raw: data }, data],
-    'Anything else': [{ md0: data, sdc: blank(4 * MIB) }, data],
+    'DRBD disks': [{ sdb: drbd, sdc: drbd }, data],
+    'A virtual machine image': [{ raw: data }, data],
+    'Other arrays and volumes': [{ md0: data, sdc: blank(4 * MIB), sdd: blank(4 * MIB) }, data],
   };
   for (const [heading, [files, content]] of Object.entries(chapters)) {
     testUnless(noLoopDevices ?? missing('qemu-img') ?? missing('sfdisk'))(heading, async () => {
