@@ -37,7 +37,7 @@ function recipe(heading: string) {
       '/run/mirrorctl/m0.bak': m.socket,
       ...Object.fromEntries(['srv', 'mnt', 'etc'].map((name) => [`/${name}`, m.at(name)])),
       ' m0 ': ' m ',
-      ' m0;': ' m;',
+      'systemctl restart mirrorctl@m0': 'mirrorctl deactivate m; mirrorctl activate m --detach',
       '--at yesterday': '--at today --yes',
       '20270126T020000Z': fs.existsSync(m.directory) ? m.names[0] : '',
       ...words,
@@ -45,7 +45,7 @@ function recipe(heading: string) {
     for (const name of ['srv', 'mnt', 'etc']) fs.mkdirSync(m.at(name), { recursive: true });
     const pattern = new RegExp(Object.keys(local).join('|').replace(' /backup', '$&(?!/)'), 'g');
     const script = steps.map(({ command }) => command.replace(pattern, (word) => local[word]));
-    expect(script.join()).not.toMatch(/host\d|0\.0\.0\.0|\/dev\/(sd|disk)/);
+    expect(script.join()).not.toMatch(/host\d|0\.0\.0\.0|\/dev\/(sd|disk)|systemctl/);
     const { PATH } = process.env;
     const env = {
       PATH: `${ROOT}/bin:${PATH}`,
@@ -126,13 +126,16 @@ test('a disk that is kept off site gets only what has changed since its own back
   expect([exitCode, stdout + stderr]).toEqual([0, expect.stringMatching(/have changed since/)]);
 });
 
-const toFile = recipe('Restore a backup');
+const toFile = recipe('Restore to a new mirror');
 test('a second mirror is made only of a whole backup', async () => {
   const m = await backedUp();
+  const words = { '/disk1/': './', '/disk2/': './' };
+  await toFile(m, words, 'mountpoint() { false; }');
+  expect(fs.existsSync(m.at('restored.img'))).toBe(false);
   fs.writeFileSync(m.at('restored.img'), Buffer.alloc(MIB));
-  await failsWithDamage(m, () => toFile(m));
+  await failsWithDamage(m, () => toFile(m, words));
   expect(fs.existsSync(m.at('second.img'))).toBe(false);
-  await succeeds(toFile(m));
+  await succeeds(toFile(m, words));
   expect(holds(m, 'restored.img')).toBe(true);
 });
 
