@@ -49,7 +49,9 @@ function mirrorctlCalls(line: string): string[][] {
 }
 
 const shown = DOCUMENTS.flatMap(({ text }) => examplesOf(text).flat()).map((step) => step.command);
-const inRunbook = readDocument('docs/runbook.md').match(/(?<=`)mirrorctl [^`]+/g) ?? [];
+const inProse = ['docs/runbook.md', 'docs/troubleshooting.md'].flatMap(
+  (page) => readDocument(page).match(/(?<=`)mirrorctl [^`]+/g) ?? [],
+);
 const inHelp = await Promise.all(
   COMMANDS.map(async ({ load }) => (await load()).command.examples.map(({ words }) => words)),
 );
@@ -84,7 +86,7 @@ test.each(DOCUMENTS)('the examples of $name have valid shell syntax', ({ text })
 });
 
 test.each(
-  [...new Set([...shown, ...inRunbook, ...inHelp.flat()])].filter(
+  [...new Set([...shown, ...inProse, ...inHelp.flat()])].filter(
     (line) => mirrorctlCalls(line).length > 0,
   ),
 )('mirrorctl accepts the arguments of: %s', async (line) => {

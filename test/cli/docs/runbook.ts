@@ -10,202 +10,268 @@ interface Entry {
   /** The most common headlines that `status` prints instead of the one in its table. */
   readonly says?: readonly string[];
   readonly remedy: string;
+  /** The heading of its entry in docs/troubleshooting.md. */
+  readonly see: string;
 }
-
-const MEND_FILE =
-  'Correct the named file. `mirrorctl set m0 --reset` replaces damaged settings, and `mirrorctl check m0` a damaged report.';
 
 export const ENTRIES: Readonly<Record<string, Entry>> = {
   'daemon-silent': {
     says: ['etcd cannot be used'],
     remedy:
-      'Wait if it is starting or stopping, and bring etcd back if it waits for that; otherwise send the signal that `status` names. If legs were deleted, first copy them from `/proc/PID/fd`.',
+      'Wait if it is starting or stopping. If it is waiting for etcd, bring etcd back. Otherwise send the signal that `status` names, but first copy any deleted legs from `/proc/PID/fd`.',
+    see: 'The daemon died and programs hang',
   },
-  'remote-daemon-silent': { remedy: 'Run `mirrorctl status m0` on that machine.' },
+  'remote-daemon-silent': {
+    remedy: 'Run `mirrorctl status m0` on that machine.',
+    see: 'Other messages',
+  },
   'requests-wait': {
-    remedy: 'Bring back what `status` names; see [Failures](shared-log.md#failures).',
+    remedy:
+      'Bring back whatever `status` names; [Failures](shared-log.md#failures) lists the causes.',
+    see: 'Other messages',
   },
-  reloading: { remedy: 'Wait.' },
+  reloading: {
+    remedy: 'Wait.',
+    see: 'Other messages',
+  },
   'no-usable-copy': {
     remedy:
-      'Bring back the leg that `status` names. If it is lost for good, deactivate the mirror; `mirrorctl activate m0 --source LEG --detach` continues with the older data of another leg. If no leg is left, `mirrorctl backup rollback m0` [returns to the last backup](backups.md#if-all-disks-are-lost).',
+      'Bring back the leg that `status` names. If it is lost for good, continue with the older data of another leg, or return to the last backup.',
+    see: 'The mirror does not start',
   },
   'state-file-unwritable': {
-    remedy:
-      'Make the state directory writable, or free space there. See [a broken system disk](failures.md#a-broken-system-disk).',
+    remedy: 'Make the state directory writable, or free some space there.',
+    see: 'The system disk is read-only',
   },
   'state-file-unreadable': {
     remedy:
-      'If it is damaged, name the right leg: `mirrorctl activate m0 --source LEG --detach`. If a later version has written it, upgrade mirrorctl.',
+      'If the file is damaged, name the right leg with `mirrorctl activate m0 --source LEG --detach`. If a later version wrote it, upgrade mirrorctl.',
+    see: 'The mirror does not start',
   },
   'device-stalled': {
     says: ['LEG is away, and requests wait'],
     remedy:
-      'If its disk is away, [plug it in](changing.md#a-cable-was-loose). Otherwise check its disk and whether its file system is frozen, or its server and the network. For a remote leg, `mirrorctl set m0 wait-for-last-leg=off` lets [requests fail instead](failures.md#wait-for-the-last-complete-leg).',
+      'If the disk is unplugged, [plug it in](changing.md#a-cable-was-loose). Otherwise check the disk, or its server and the network.',
+    see: 'A disk is slow or hangs',
   },
   'log-failed': {
     remedy: 'Make the log writable, then run `mirrorctl log reattach m0`.',
+    see: 'The log or the state directory was deleted',
   },
   'writes-blocked': {
     remedy:
       'Run `mirrorctl leg clear m0 LEG` if the leg works again, or else `mirrorctl leg replace m0 LEG NEW`.',
+    see: 'A disk has failed or is missing',
   },
   'requests-late': {
     says: ['Requests wait for the log'],
     remedy:
-      'A disk may only be waking up. If the wait lasts or repeats, check the disk or the connection; see [the time limits](failures.md#slow-or-missing-legs).',
+      'A disk may only be spinning up. If the wait lasts or repeats, check the disk or the connection.',
+    see: 'A disk is slow or hangs',
   },
-  'legs-full': { remedy: 'Free space, then run `mirrorctl recovery resume m0`.' },
+  'legs-full': {
+    remedy: 'Free some space, then run `mirrorctl recovery resume m0`.',
+    see: 'A disk has failed or is missing',
+  },
   'bytes-unreadable': {
-    remedy:
-      'Bring back an offline or failed leg, or write the bytes from a backup and run a check. `mirrorctl recovery skip m0` [gives them up](repairing.md#bad-sectors), or with `--from` takes them from a leg that is behind.',
+    remedy: 'Bring back an offline or failed leg, or restore the affected file from a backup.',
+    see: 'Some reads fail',
   },
   'legs-deleted': {
     says: ['A needed copy was deleted'],
     remedy:
-      '**Keep the mirror active.** Run `mirrorctl leg replace m0 LEG NEW`, then `mirrorctl wait m0 --until in-sync`. If a corrupt leg is left, run `mirrorctl check m0 --repair` first. If the deleted leg is stale or differs, copy its file from `/proc/PID/fd` before you remove it. From a read-only mirror, copy the data with `nbdcopy`.',
+      '**Keep the mirror active** until you have copied its data, normally with `mirrorctl leg replace m0 LEG NEW`.',
+    see: 'The image files were deleted',
   },
   'leg-failed': {
     says: ['LEG is gone', 'LEG is away', 'LEG is offline', 'LEG is full', 'LEG has shrunk'],
     remedy:
-      'For a disk that is dead or too small, run `mirrorctl leg replace m0 LEG NEW`. One that is away [returns by itself](changing.md#a-cable-was-loose) when it is plugged in. Otherwise remove the cause, such as a stopped leg server or [a mount](legs.md#if-a-leg-is-mounted); then `mirrorctl leg clear m0 LEG` brings back an offline leg, and `mirrorctl recovery resume m0` retries after errors.',
+      'If the disk is dead or too small, run `mirrorctl leg replace m0 LEG NEW`. Otherwise remove the cause, and the leg normally returns by itself.',
+    see: 'A disk has failed or is missing',
   },
   'leg-unusable': {
     says: ['LEG has shrunk', 'LEG was changed from outside'],
     remedy:
-      'Put the leg back, or run `mirrorctl leg replace m0 LEG NEW`. `mirrorctl leg clear m0 LEG` brings back an offline leg, and overwrites a changed one.',
+      'Put the leg back, or run `mirrorctl leg replace m0 LEG NEW`. `mirrorctl leg clear m0 LEG` brings back an offline leg, but overwrites a leg that was changed.',
+    see: 'A disk has failed or is missing',
   },
   'activation-refused': {
     says: ['etcd cannot be used', 'LEG may have been changed', 'The log is damaged'],
     remedy:
-      'Follow the advice of `status`; see [the causes](failures.md#at-an-activation). For etcd, `cluster status` says which machines to bring back.',
+      'Follow the advice of `status`. If etcd is down, `cluster status` says which machines to bring back.',
+    see: 'The mirror does not start',
   },
   'leg-disconnected': {
     remedy: 'Check its server and the network. The mirror reconnects by itself.',
+    see: 'A disk has failed or is missing',
   },
   'leg-damaged': {
     remedy: 'Run `mirrorctl check m0 --repair`.',
+    see: 'Corruption was found but not repaired',
   },
   'checksums-unwritable': {
-    remedy:
-      'Make the state directory writable, free space there, or [move the checksums](repairing.md#keep-the-checksums-on-another-disk).',
+    remedy: 'Make their disk writable, free some space there, or move the checksums.',
+    see: 'The checksums are unavailable',
   },
   'checksums-unreadable': {
-    remedy:
-      'If their disk works again, run `mirrorctl check m0`. Otherwise [move the checksums](repairing.md#keep-the-checksums-on-another-disk).',
+    remedy: 'If their disk works again, run `mirrorctl check m0`. Otherwise move the checksums.',
+    see: 'The checksums are unavailable',
   },
   'rollback-unfinished': {
     remedy: 'Repeat the `backup rollback` that `status` prints, or roll back to another backup.',
+    see: 'Other messages',
   },
   'checksums-missing': {
     says: ['The disk of the checksums is missing'],
     remedy: 'Remove the cause that `status` names, then run the commands that it prints.',
+    see: 'The checksums are unavailable',
   },
   'backups-failed': {
     remedy:
-      'Remove the cause that `status` names. If the problem stays, run `mirrorctl set m0 backups=off`, and switch them on again.',
+      'Remove the cause that `status` names. If the problem persists, run `mirrorctl set m0 backups=off`, and then turn backups on again.',
+    see: 'Checks or backups do not run',
   },
   'backup-job-failed': {
     says: ['A backup has run out of space', 'The backups need attention'],
     remedy:
-      'Remove the cause, such as an unmounted disk. The job is repeated within an hour. After damage, follow `mirrorctl backup verify /backup/m0`.',
+      'Remove the cause, such as an unmounted disk. The backup is retried within an hour. If backups are damaged, follow the advice of `mirrorctl backup verify /backup/m0`.',
+    see: 'Checks or backups do not run',
   },
   'clock-wrong': {
     remedy:
-      'Set the clock. If it is right, and [was ahead before](failures.md#a-wrong-clock), the schedules go on after a day.',
+      'Set the clock. If it is correct now but was ahead earlier, the schedules resume after a day.',
+    see: 'Checks or backups do not run',
   },
   'check-overdue': {
     remedy: 'Run `mirrorctl check m0`, and choose hours in which the machine is on.',
+    see: 'Checks or backups do not run',
   },
   'backup-overdue': {
     remedy:
-      'Activate the mirror. If a job is still running, check that its disk answers, or raise `backup-every`.',
+      'Activate the mirror. If a backup is still running, check that its disk responds, or raise `backup-every`.',
+    see: 'Checks or backups do not run',
   },
   'manual-backup-failed': {
-    remedy: 'Remove the cause and repeat the job, or run `mirrorctl acknowledge m0`.',
+    remedy: 'Remove the cause and repeat the backup, or run `mirrorctl acknowledge m0`.',
+    see: 'Checks or backups do not run',
   },
   'free-space-differs': {
     says: ['Only free space may differ'],
-    remedy: 'Nothing; see [New disks](legs.md#new-disks).',
+    remedy: 'There is nothing to do; this is normal for [new disks](legs.md#new-disks).',
+    see: 'The mirror is degraded during a resync',
   },
   'legs-differ': {
     remedy:
-      '[Decide which leg is right](repairing.md#two-versions), then run `mirrorctl check m0 --repair --from LEG`.',
+      'Decide which leg is right, stop all clients, and run `mirrorctl check m0 --repair --from LEG`.',
+    see: 'The legs differ',
   },
-  'legs-may-differ': { remedy: 'Proceed as for `legs-differ`.' },
+  'legs-may-differ': {
+    remedy: 'Proceed as for `legs-differ`.',
+    see: 'The legs differ',
+  },
   'leg-held': {
     remedy:
-      '[Keep one of the two versions](repairing.md#held-legs). If it is being replaced and does not work, restore or remove it.',
+      'Choose which version to keep. If the leg is being replaced and does not work, restore or remove it.',
+    see: 'A stale leg is not resynced',
   },
   'copy-missing': {
     remedy:
       'Run `mirrorctl leg add m0 NEW`, or [fail back](remote-legs.md#fail-back). To accept one copy, run `mirrorctl acknowledge m0`.',
+    see: 'Other messages',
   },
   'legs-uncompared': {
     remedy:
-      'Activate the mirror, and [wait for the comparison](existing-data.md#which-data-is-used). If it was stopped, run `mirrorctl check m0`.',
+      'Activate the mirror, and [wait for the comparison](existing-data.md#which-data-is-used). If the comparison was stopped, run `mirrorctl check m0`.',
+    see: 'The system was restored from a backup',
   },
   'out-of-sync': {
     says: ['Recovery is paused'],
-    remedy:
-      'Wait. If recovery is paused, run `mirrorctl recovery resume m0`. A read-only mirror must be activated again with `--read-write`.',
+    remedy: 'Wait. If the resync is paused, run `mirrorctl recovery resume m0`.',
+    see: 'The mirror is degraded during a resync',
   },
   'log-lost': {
     remedy: 'Run `mirrorctl log reattach m0`.',
+    see: 'The log or the state directory was deleted',
   },
-  'file-unreadable': { remedy: MEND_FILE },
+  'file-unreadable': {
+    remedy: 'Repair the file that `status` names.',
+    see: 'Other messages',
+  },
   'bytes-lost': {
     remedy:
-      'Write them through the mirror, for example by restoring [the affected file](repairing.md#which-file-is-affected). If they are free space now, [write zeroes there](repairing.md#bad-sectors).',
+      'Restore the affected file. If the bytes are now free space, overwrite them with zeroes.',
+    see: 'Some reads fail',
   },
   'bytes-unverified': {
     remedy:
-      'Bring back a missing leg if you can. Otherwise [verify or restore the files](repairing.md#unverified-blocks) that `status` names, and run `mirrorctl acknowledge m0 --unverified`.',
+      'Bring back a missing leg if you can. Otherwise verify or restore the files that `status` names, and run `mirrorctl acknowledge m0 --unverified`.',
+    see: 'Some blocks may be corrupt',
   },
-  'core-log': { remedy: 'Run `mirrorctl activate m0 --detach`.' },
+  'core-log': {
+    remedy: 'Run `mirrorctl activate m0 --detach`.',
+    see: 'The machine crashed or lost power',
+  },
   'copy-planned': {
     says: ['The mirror has crashed'],
     remedy: 'Run `mirrorctl activate m0 --detach`.',
+    see: 'The machine crashed or lost power',
   },
-  'writes-unconfirmed': { remedy: 'Wait.' },
-  'file-unreadable-while-active': { remedy: 'Proceed as for `file-unreadable`.' },
+  'writes-unconfirmed': {
+    remedy: 'Wait.',
+    see: 'The mirror is degraded during a resync',
+  },
+  'file-unreadable-while-active': {
+    remedy: 'Repair the file that `status` names.',
+    see: 'Other messages',
+  },
   'mount-frozen': {
     remedy:
-      'No data is lost. Follow the advice of `status`; see [If a file system stays frozen](backups.md#if-a-file-system-stays-frozen).',
+      'No data is lost. Follow the advice of `status` to [thaw it](backups.md#if-a-file-system-stays-frozen).',
+    see: 'Other messages',
   },
   'disk-dead': {
     remedy:
-      'On the machine that `status` names, stop the programs that use the disk and unmount it. Then run `mirrorctl detach m0` and `mirrorctl attach m0`. For a unit, remove the cause that `journalctl --unit mirrorctl-run@m0` shows.',
+      'On the machine that `status` names, stop the programs that use the disk, and unmount it. Then run `mirrorctl detach m0` and `mirrorctl attach m0`. If a unit has failed, `journalctl --unit mirrorctl-run@m0` shows why.',
+    see: 'Other messages',
   },
   'swap-on-mirror': {
     remedy:
       'Run `swapoff FILE`, and remove its line from `/etc/fstab`. Put swap space on another disk.',
+    see: 'Other messages',
   },
   'etcd-member-dead': {
     remedy:
-      'Start etcd on that machine, or replace the member. Until then, restart no other machine of [the cluster](cluster.md).',
+      'Start etcd on that machine, or replace the member. Until then, do not restart any other machine in [the cluster](cluster.md).',
+    see: 'Other messages',
   },
   'etcd-almost-full': {
     remedy:
       'Run the commands that `mirrorctl status m0` names, and check [the compaction](shared-log.md#a-full-database).',
+    see: 'Other messages',
   },
   'no-standby': {
     remedy:
-      'Run `systemctl start mirrorctl@m0` on the other machine, or install there the unit that it lacks. To do without one, activate the mirror with `join=exclusive`, and run `mirrorctl acknowledge m0`.',
+      'Run `systemctl start mirrorctl@m0` on the other machine, or install the unit that is missing there. To do without a standby, activate the mirror with `join=exclusive`, and run `mirrorctl acknowledge m0`.',
+    see: 'Other messages',
   },
   'certificate-expires': {
     remedy:
-      'Run `mirrorctl cluster renew` on that machine. With your own etcd, replace the files of the certificate or of its authority.',
+      'Run `mirrorctl cluster renew` on that machine. If you run your own etcd, replace the certificate or its CA certificate.',
+    see: 'Other messages',
   },
   'blocks-healed': {
-    remedy: 'If it happens again, run `mirrorctl leg replace m0 LEG NEW`.',
+    remedy:
+      'Run `mirrorctl check m0`, and then `mirrorctl acknowledge m0`. If it happens again, replace the disk.',
+    see: 'Corruption was found and repaired',
   },
   'leg-slow': {
-    remedy: 'Check its disk or connection, or replace it.',
+    remedy: 'Check its disk or connection, or replace the leg.',
+    see: 'A disk is slow or hangs',
   },
   'spare-unusable': {
     remedy:
-      'Remove [the cause](changing.md#spares). If a changed spare may be overwritten, run `mirrorctl leg add m0 SPARE --spare` again.',
+      'Remove [the cause](changing.md#spares). If the spare was changed and you want it overwritten anyway, run `mirrorctl leg add m0 SPARE --spare` again.',
+    see: 'Other messages',
   },
 };
 
@@ -219,12 +285,17 @@ $ mirrorctl status m0                              # whether the data is safe, a
 $ mirrorctl status m0 --json | jq '.mirrors[].problems'   # the names in the tables below
 \`\`\`
 
-The first line says what has happened, and then whether the data is *safe* in two or more copies,
-has only *one copy*, is *at risk* because no working leg is sure to have all of it, or is partly
-*lost*. That is *not known* while, for example, the daemon is silent or the legs are not compared.
+This page lists every problem id that \`status\` can report, for use in scripts and alerts. The ids
+are grouped by the health that they cause, and each one links to its entry in
+[Troubleshooting](troubleshooting.md), which has the full steps.
 
-Prefer the command that \`status\` prints, which fits your mirror, and repeat until the health is
-\`ok\`. Each problem stands under the health that it causes. \`NEW\` is a new file or disk.
+The first line of \`status\` says what happened, and then gives a verdict on the data. The data is
+*safe* if it has two or more copies. Otherwise it has only *one copy*, is *at risk* because no
+working leg is sure to have all of it, or is partly *lost*. The verdict is *not known* while, for
+example, the daemon does not answer or the legs have not been compared yet.
+
+Prefer the command that \`status\` prints, because it fits your mirror, and repeat until the health is
+\`ok\`. \`NEW\` stands for a new file or disk.
 `;
 
 const PROBLEMS = PROBLEM_IDS.map((id) => ({ id, health: TABLE[id].health, ...PROBLEM_WORDS[id] }));
@@ -245,5 +316,7 @@ function formatRow({ id, headline, meaning }: (typeof PROBLEMS)[number]): string
   if (entry === undefined) throw new Error(`runbook.ts has no entry for the problem ${id}`);
   const quotes = [headline, ...(entry.says ?? [])].map((text) => `"${text}."`).join(' ');
   const advice = meaning === undefined ? entry.remedy : `${meaning} ${entry.remedy}`;
-  return `| \`${id}\`: ${quotes} | ${advice} |\n`;
+  const anchor = entry.see.toLowerCase().replaceAll(' ', '-');
+  const link = `[${entry.see}](troubleshooting.md#${anchor})`;
+  return `| \`${id}\`: ${quotes} | ${advice} See ${link}. |\n`;
 }

@@ -167,6 +167,7 @@ const ACTIVE = ['mirrorctl create m0 a.img b.img --size 1G', 'mirrorctl activate
 test.each([
   ['docs/changing.md', ACTIVE],
   ['docs/repairing.md', [`${ACTIVE[0]} --no-checksums`, ACTIVE[1]]],
+  ['docs/troubleshooting.md', ACTIVE],
   ['docs/existing-data.md#Leave mirrorctl', ACTIVE],
 ])('the commands of %s print what it shows', async (page, before) => {
   expect(await follow(page, before)).not.toEqual([]);

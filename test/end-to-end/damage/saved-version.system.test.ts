@@ -7,7 +7,7 @@ import { expect, test } from 'vitest';
 import { needOneDaemonProcess } from '../support/in-process-mirror.ts';
 import { BLOCK, damage, summedMirror } from '../support/summed-mirror.ts';
 
-const MANUAL = readFileSync(new URL('../../../docs/failures.md', import.meta.url), 'utf8');
+const MANUAL = readFileSync(new URL('../../../docs/troubleshooting.md', import.meta.url), 'utf8');
 
 test('a copy of the leg with its saved version is what the leg was before the recovery', async () => {
   const { mirror, legs, data } = await summedMirror(2);
@@ -33,9 +33,9 @@ test('a copy of the leg with its saved version is what the leg was before the re
   const recipe = MANUAL.slice(MANUAL.indexOf('# cp --sparse')).split('```')[0];
   const script = recipe
     .replaceAll(/^# /gm, '')
-    .replace('/dev/sdb', legs[1])
+    .replace('/dev/disk/by-id/DISK-b', legs[1])
     .replace(/\S+TIME.tar/, file)
-    .replace('dev_sdb', directory);
+    .replace('LEG_DIR', directory);
   await execa('sh', ['-ec', script], { cwd: mirror.directory });
   expect(rescued.equals(readFileSync(path.join(mirror.directory, 'copy.img')))).toBe(true);
 });

@@ -19,12 +19,12 @@ export const LIMITS: readonly Limit[] = [
     isMet: (step, before, { steps }) => keepsLabel(step, before) && steps.some(isCrash),
   },
   {
-    name: 'A disk is written, and its count of writes is lost',
+    name: 'A disk is written, and its write counter is reset',
     isMet: (step, before, { steps }) =>
       !isFile(before.media.kind) && keepsLabel(step, before) && steps.some(losesCount),
   },
   {
-    name: 'The time of modification hides a write',
+    name: 'The modification time hides a write',
     isMet: ({ kind }, { media }) =>
       isFile(media.kind) &&
       (kind === 'clockBehind' || (kind === 'copyOther' && !media.kind.hasLabel)),

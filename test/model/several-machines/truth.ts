@@ -13,7 +13,7 @@ import { Ledger } from './ledger.ts';
 import { hasRot } from './rot.ts';
 import type { Disk, Site } from './site.ts';
 
-/** How long each event may delay a request. docs/failures.md and docs/cluster.md promise these times. */
+/** How long each event may delay a request. docs/promises.md and docs/cluster.md promise these times. */
 export const DELAY_MS = {
   none: 250,
   deadDisk: 2_000,

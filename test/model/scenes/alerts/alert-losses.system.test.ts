@@ -1,4 +1,4 @@
-/** Loses a leg in each way of docs/failures.md, with each kind of log, and counts the alerts. */
+/** Loses a leg in each way of docs/promises.md, with each kind of log, and counts the alerts. */
 import path from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { Inbox } from '../support/hooks.ts';
