@@ -21,7 +21,7 @@ export const EVENTS: readonly EventRow[] = [
   ],
   [
     ['leg-failed'],
-    'a read, write, flush or copy has failed on a leg; not repeated while the leg [keeps failing](failures.md#how-a-leg-returns)',
+    'a read, write, flush or copy has failed on a leg; not repeated while the leg [keeps failing](troubleshooting.md#a-disk-keeps-dropping-out)',
   ],
   [['leg-out', 'leg-in'], 'a leg is offline; it is online again'],
   [
@@ -30,7 +30,7 @@ export const EVENTS: readonly EventRow[] = [
   ],
   [
     ['leg-slow', 'leg-fast'],
-    'a leg [answers reads late](failures.md#a-leg-answers-reads-late); that has ended',
+    'a leg [answers reads late](troubleshooting.md#a-disk-is-slow-or-hangs); that has ended',
   ],
   [['leg-reconnected'], 'a remote leg is connected again, and has missed nothing'],
   [['leg-lost-cache'], 'a remote leg, or a disk that was away, may have lost unflushed writes'],
@@ -41,7 +41,7 @@ export const EVENTS: readonly EventRow[] = [
     'a [loop device](legs.md#if-a-leg-is-mounted) covers a leg; it has written to it',
   ],
   [['leg-undisturbed'], 'what `leg-gone` or `leg-exposed` has reported is over'],
-  [['leg-repair'], '[bad sectors](repairing.md#bad-sectors) are rewritten from another leg'],
+  [['leg-repair'], '[bad sectors](troubleshooting.md#some-reads-fail) are rewritten from another leg'],
   [
     ['bytes-unreadable', 'bytes-lost'],
     'no leg can read some bytes; `recovery skip` has given them up',
@@ -58,7 +58,7 @@ export const EVENTS: readonly EventRow[] = [
   ],
   [
     ['primary-moved'],
-    'another leg is the primary; the field `regions` counts those in which it was still [unconfirmed](failures.md#after-a-power-cut)',
+    'another leg is the primary; the field `regions` counts those in which it was still [unconfirmed](troubleshooting.md#the-machine-crashed-or-lost-power)',
   ],
   [
     ['log-failed', 'state-failed', 'checksums-failed'],
@@ -94,7 +94,7 @@ export const EVENTS: readonly EventRow[] = [
   [['version-saved'], 'a leg had other data than the mirror has kept; that version is in `file`'],
   [
     ['blocks-unverified', 'blocks-interrupted'],
-    'a crash has left [blocks without proof](repairing.md#unverified-blocks); the text names their files, and `ranges` their bytes',
+    'a crash has left [blocks without proof](troubleshooting.md#some-blocks-may-be-corrupt); the text names their files, and `ranges` their bytes',
   ],
   [
     ['healing-stopped'],
@@ -107,7 +107,7 @@ export const EVENTS: readonly EventRow[] = [
   ],
   [
     ['client-refused'],
-    'others have written while a [client waited](failures.md#clients-that-wait), so its requests fail',
+    'others have written while a [client waited](troubleshooting.md#clients-that-wait), so its requests fail',
   ],
   [
     ['record-unreadable'],

@@ -129,7 +129,7 @@ export const KEY_TABLES: readonly KeyTable[] = [
       ],
       [
         'damage',
-        '`mismatchedRegions`, `uncomparedRegions`, `unreadableRanges`, `lostRanges` (given up), [`unverifiedRanges`, `interruptedRanges`](repairing.md#unverified-blocks), `healedRanges`, `checksums`, [`checksumsSurviveSystemDisk`](repairing.md#the-legs-carry-copies)',
+        '`mismatchedRegions`, `uncomparedRegions`, `unreadableRanges`, `lostRanges` (given up), [`unverifiedRanges`, `interruptedRanges`](troubleshooting.md#some-blocks-may-be-corrupt), `healedRanges`, `checksums`, [`checksumsSurviveSystemDisk`](repairing.md#the-legs-carry-copies)',
       ],
       ['storage', '`legs`, `log`, `etcd`, `spares`, `takeover` (by a spare)'],
       [
