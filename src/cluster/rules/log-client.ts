@@ -20,15 +20,7 @@ import { valueRuns } from '../../core/value-runs.ts';
 import type { Effect, PersistentState } from '../../engine/effect.ts';
 import type { Engine } from '../../engine/engine.ts';
 import type { Input } from '../../engine/input.ts';
-import {
-  allLegs,
-  has,
-  intersection,
-  type LegMask,
-  maskWhere,
-  NO_LEGS,
-  without,
-} from '../../engine/leg-mask.ts';
+import { has, type LegMask, NO_LEGS } from '../../engine/leg-mask.ts';
 import type { LogWrite, RegionNews } from '../../engine/log/dirty-log.ts';
 import { SyncMap } from '../../engine/trust/sync-map.ts';
 import { putOrigin } from './clones.ts';
@@ -36,7 +28,6 @@ import { recordAddedRegions } from './create-and-change.ts';
 import { DeadNodes, endIdleMarks } from './dead-nodes.ts';
 import { OwedFlushes, RESTARTED } from './flushed-writes.ts';
 import { Chunk, chunkOf } from './keys-and-chunks.ts';
-import { unfilledKey } from './log-summary.ts';
 import type { StoredTable } from './log-view.ts';
 import { LogWriter, regionsOf } from './marks-and-claims.ts';
 import { NearPrimary } from './near-primary.ts';
@@ -45,6 +36,7 @@ import { StateRecord } from './primary-and-debts.ts';
 import { SharedDamage } from './shared-damage.ts';
 import { type RegionFact, SharedLog } from './shared-log.ts';
 import { putReported, SharedMismatches } from './shared-mismatches.ts';
+import { TornRegions } from './torn-regions.ts';
 import type { Answer, Change, Progress, Transaction } from './transaction.ts';
 import { find, findAll, partOf, TransactionSequence } from './transaction.ts';
 import { type Gap, judgeGap, putPresent } from './writes-in-gap.ts';
@@ -99,8 +91,6 @@ export class LogClient {
   #failedLegs: readonly string[] = [];
   /** The legs that have the key `restarted/LEG`. */
   #restartedLegs = new Set<string>();
-  /** The legs that have never been complete. */
-  #unfilledLegs = NO_LEGS;
   #isLeaving = false;
   #upkeepAt = 0;
   #isFirstPresenceDue = false;
@@ -393,8 +383,7 @@ export class LogClient {
     const { legs } = session.view.table;
     const { outOfSync, unconfirmed } = session.view.allFacts(session.primary);
     this.#restartedLegs = new Set(findAll(snapshot, RESTARTED.key).map(partOf));
-    const isUnfilled = legs.map((id) => find(snapshot, unfilledKey(id).key) !== undefined);
-    this.#unfilledLegs = maskWhere(legs.length, (leg) => isUnfilled[leg] === true);
+    const torn = new TornRegions(session, snapshot, { outOfSync, unconfirmed });
     const { primary, hasLostPrimary } = session;
     this.#contents = {
       ...{ snapshot, primary, hasLostPrimary },
@@ -405,25 +394,13 @@ export class LogClient {
       lossRevision: find(snapshot, 'loss')?.modRevision ?? 0,
       gap: judgeGap(snapshot, session.node, session.view.table, session.origin),
       diedBefore: [...this.#deadNodes.others],
-      log: new SharedLog(outOfSync.slice(), session.mode === 'shared', (region) =>
-        this.#tornLegs(region),
-      ),
+      log: new SharedLog(outOfSync.slice(), session.mode === 'shared', torn),
       createSyncMap: (memory) => createSyncMap(outOfSync, unconfirmed, legs.length, memory),
     };
   }
 
-  /** Where a new leg lacks a region, it has a stranger's data, or its record lists the region (dead-nodes.ts). */
-  #tornLegs(region: RegionIndex): LegMask {
-    const { view } = this.#session;
-    const chunk = view.chunk(chunkOf(region));
-    if (!chunk.isTorn(region)) return NO_LEGS;
-    const blank = intersection(this.#unfilledLegs, chunk.missing(region) as LegMask);
-    return without(allLegs(view.table.legs.length), blank);
-  }
-
   /** Returns false if the primary cannot be moved yet; then the log is written first. */
   *#writeState(state: PersistentState): Progress<boolean> {
-    this.#unfilledLegs = intersection(this.#unfilledLegs, state.missing);
     if (!(yield* this.#state.write(state))) return false;
     yield* this.#exchangeDamage();
     this.#stateWrite = null;

@@ -60,6 +60,12 @@ const CHANGED_CHUNK_MS = { min: 20, max: 200 } as const;
  */
 const WORTHWHILE_REGIONS = 60;
 
+/** See torn-regions.ts. */
+interface TornLegs {
+  legsWithVersions(region: RegionIndex): LegMask;
+  noteCopy(region: RegionIndex): void;
+}
+
 export class SharedLog implements DirtyLog {
   readonly traits: LogTraits;
   readonly regionCount: RegionCount;
@@ -88,14 +94,10 @@ export class SharedLog implements DirtyLog {
   #clearsInFlight = new WaitingClears();
   #nextEpoch: LogEpoch = 1;
 
-  readonly tornLegs: (region: RegionIndex) => LegMask;
+  readonly #torn: TornLegs | null;
 
-  constructor(
-    outOfSync: Uint16Array,
-    isUsedByOthers = true,
-    tornLegs: SharedLog['tornLegs'] = () => NO_LEGS,
-  ) {
-    this.tornLegs = tornLegs;
+  constructor(outOfSync: Uint16Array, isUsedByOthers = true, torn: TornLegs | null = null) {
+    this.#torn = torn;
     this.traits = {
       hasOtherWriters: true,
       isUsedByOthers,
@@ -106,6 +108,10 @@ export class SharedLog implements DirtyLog {
     for (const { count, value } of valueRuns(outOfSync)) if (value === 0) this.#cleanCount += count;
     this.#outOfSync = outOfSync;
     this.regionCount = regionCount(outOfSync.length);
+  }
+
+  tornLegs(region: RegionIndex): LegMask {
+    return this.#torn?.legsWithVersions(region) ?? NO_LEGS;
   }
 
   isClean(region: RegionIndex): boolean {
@@ -284,6 +290,7 @@ export class SharedLog implements DirtyLog {
     for (let { region } = run; region < run.end; region++) {
       this.#clears.remove(region);
       this.#newMarks.delete(region);
+      this.#torn?.noteCopy(region);
       this.#set(region, 0, run.outOfSync);
     }
   }

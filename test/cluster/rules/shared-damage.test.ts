@@ -190,6 +190,23 @@ test('a new leg keeps a record of the regions that it had got before a node died
   expect(next.client.contents.damage.loaded[1]?.unexplained).toEqual([block(2)]);
 });
 
+test.each([
+  [[], 0],
+  [[2], B],
+])('a new leg that has the regions %j counts as the legs %i in a torn region', (copied, legs) => {
+  const scene = new LogScene({ isInSync: false });
+  const node = scene.join('host1');
+  for (const region of copied) {
+    node.claim(region);
+    node.log.complete(region as RegionIndex, 0);
+  }
+  node.mark(5).die();
+  const next = scene.join('host2');
+  scene.now += SILENCE;
+  next.run();
+  expect(next.log.tornLegs(5 as RegionIndex) & B).toBe(legs);
+});
+
 test('widespread corruption outlasts a merge, and ends with a full check on either node', () => {
   const counted = (failedBlocks: number) => ({ ...NO_DAMAGE, failedBlocks });
   const [wide, found] = [counted(3000), { ...NO_DAMAGE, wrong: [block(1)] }];
