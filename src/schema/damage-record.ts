@@ -131,6 +131,15 @@ export function withNote(damage: LegDamage, list: Note, ranges: ByteRanges): Leg
   return after === before ? damage : { ...damage, [list]: coarser(after) };
 }
 
+/**
+ * Notes bytes that a leg had received before it was complete. Its other bytes are a stranger's, so the list
+ * leaves ranges out instead of being widened.
+ */
+export function withReceived(damage: LegDamage, ranges: ByteRanges): LegDamage {
+  const room = COARSE_RANGES_MAX / 2 - (damage.unexplained?.length ?? 0);
+  return withNote(damage, 'unexplained', ranges.slice(0, Math.max(0, room)));
+}
+
 /** Without `ranges`, the whole list ends. */
 export function withoutNote(damage: LegDamage, list: Note, ranges?: ByteRanges): LegDamage {
   const before = damage[list];

@@ -11,7 +11,7 @@ import { joinRanges } from '../../core/byte-ranges.ts';
 import { RegionGeometry } from '../../core/region-geometry.ts';
 import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { has, type LegMask, maskOf, NO_LEGS, union } from '../../engine/leg-mask.ts';
-import { withNote } from '../../schema/damage-record.ts';
+import { withReceived } from '../../schema/damage-record.ts';
 import { lacksFrom } from './create-and-change.ts';
 import { putUnflushed } from './flushed-writes.ts';
 import { type Chunk, formatRegions, parseRegions } from './keys-and-chunks.ts';
@@ -183,7 +183,7 @@ function keepCopiedRegions(
     const { sizeBytes, regionSizeBytes } = JSON.parse(table.definition);
     const geometry = RegionGeometry.of(sizeBytes, regionSizeBytes);
     const ranges = joinRanges(lost.map((region) => geometry.rangeOf(region)));
-    return storeDamage(snapshot, id, withNote(recordIn(snapshot, id), 'unexplained', ranges));
+    return storeDamage(snapshot, id, withReceived(recordIn(snapshot, id), ranges));
   });
 }
 

@@ -9,8 +9,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { changeTable, resetLog, type TableChange } from '../../cluster/rules/create-and-change.ts';
 import { deadOwners } from '../../cluster/rules/dead-nodes.ts';
 import { judgeServedLeg, legOf } from '../../cluster/rules/leg-proof.ts';
-import type { LogSummary } from '../../cluster/rules/log-summary.ts';
+import { type LogSummary, unfilledKey } from '../../cluster/rules/log-summary.ts';
 import { putChosen } from '../../cluster/rules/near-primary.ts';
+import { recordIn } from '../../cluster/rules/shared-damage.ts';
 import { find, findAll, type Put } from '../../cluster/rules/transaction.ts';
 import { adviseLargerLeg } from '../../cluster/setup/leg-advice.ts';
 import { step } from '../../core/advice.ts';
@@ -30,6 +31,7 @@ import {
   previousLegs,
 } from '../../engine/changes/change-rules.ts';
 import { LINE_AFTER_SHRINKING } from '../../engine/changes/last-backup.ts';
+import { rangesInSync } from '../../engine/changes/last-copy.ts';
 import { hasDataOfLeg } from '../../engine/identity/former-copy.ts';
 import { isProved, type LegJudgement } from '../../engine/identity/judge-leg.ts';
 import { pollUntil } from '../../io/timers.ts';
@@ -40,6 +42,7 @@ import {
   type LegDamage,
   NO_DAMAGE,
   unexplainedEverywhere,
+  withReceived,
 } from '../../schema/damage-record.ts';
 import {
   type LegPlace,
@@ -282,10 +285,11 @@ async function protectOtherLegs(
     // A server whose leg was changed has another identifier, and admits the mirror only after `leg clear`.
     const isServed = facts !== undefined && servedIn(facts)?.id === id;
     const isHeld = !isServed || definition.legs[leg]?.offline !== undefined;
-    return [
-      id,
-      unexplainedEverywhere(isHeld ? heldEverywhere(sizeBytes) : NO_DAMAGE, sizeBytes),
-    ] as const;
+    const record = isHeld ? heldEverywhere(sizeBytes) : NO_DAMAGE;
+    if (find(log.snapshot, unfilledKey(id).key) === undefined)
+      return [id, unexplainedEverywhere(record, sizeBytes)] as const;
+    const noted = withReceived(record, recordIn(log.snapshot, id).unexplained ?? []);
+    return [id, withReceived(noted, rangesInSync(definition, log.outOfSync(), leg))] as const;
   });
   return new Map(records.filter((_, leg) => leg !== source));
 }

@@ -208,6 +208,16 @@ test('a leg that is behind supplies a bad sector on request, unless it was never
   expect(fs.readFileSync(stale.file)[NEARBY]).toBe(NEW);
 });
 
+test('a leg that was never filled supplies nothing after a source was named, either', async () => {
+  const [{ first }, added] = await Promise.all([createMirror(1), serveLeg()]);
+  overwrite(added.file, AT, blockOf(WRONG));
+  await first.do('leg', 'add', 'm', added.uri, '--yes');
+  await first.serve([BAD_SECTOR], '--source', '0', '--yes');
+  await poll(async () => (await first.status()).problems).toContain('bytes-unreadable');
+  const { stderr } = await first.run('recovery', 'skip', 'm', '--from', '1', '--yes');
+  expect(stderr).toContain('NOT_PERMITTED');
+});
+
 test('zeroes are not advised for unreadable bytes while another leg may have them', async () => {
   const { legs, first, second } = await createMirror(2);
   const writer = await first.serve();
