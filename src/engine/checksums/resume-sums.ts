@@ -84,12 +84,14 @@ interface Age {
 
 /**
  * Returns the table for the present size, with the changes that must be durable before the log
- * is written; or why it is not that of this data, which continues "because …".
+ * is written; or why it is not that of this data, which continues "because …". `isReadOnly`: these changes
+ * will not be written.
  */
 export function resumeSums(
   stored: StoredSums,
   facts: FoundFacts,
   plan: SumsPlan,
+  isReadOnly = false,
 ): ResumedSums | string {
   const { definition, stateFile, found } = facts;
   if (stored.header.uuid !== definition.uuid) return 'they belong to another mirror';
@@ -98,8 +100,10 @@ export function resumeSums(
   const age = findAge(stored, facts, plan);
   if (age !== null && found.every((leg) => leg?.isEmpty)) return 'the legs are empty';
   const { table, doubt } = replayCrash(stored, facts, plan);
-  if (age === null)
-    return { table: resizeSums(withoutOutdated(table, facts), definition.sizeBytes), doubt };
+  if (age === null) {
+    const current = isReadOnly ? table : withoutOutdated(table, facts);
+    return { table: resizeSums(current, definition.sizeBytes), doubt };
+  }
   const undecided = joinRanges([...doubt.undecided, ...(age.ranges ?? wholeOf(definition))]);
   const isOutdated = age.isOutdated || doubt.isOutdated;
   const wider = { undecided, isIncomplete: true, isOutdated };

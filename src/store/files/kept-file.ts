@@ -34,7 +34,12 @@ export interface FileKind<Start, Content = FileContent<Start>> {
   /** `isBlank`: all legs read as zeroes. */
   create(definition: MirrorDefinition, isBlank: boolean): Content;
   /** Returns why the stored content is discarded, which continues "because …". */
-  resume(paths: StatePaths, input: PlanInput, plan: ActivationPlan): Content | string;
+  resume(
+    paths: StatePaths,
+    input: PlanInput,
+    plan: ActivationPlan,
+    isReadOnly: boolean,
+  ): Content | string;
   /** Absent or null: another size discards the content. */
   resize?(paths: StatePaths, next: MirrorDefinition): Content | null;
 }
@@ -115,7 +120,7 @@ export class KeptFile<Start, Content extends FileContent<Start> = FileContent<St
   plan(input: PlanInput, plan: ActivationPlan): void {
     if (!this.#isWanted()) return;
     this.#try(() => {
-      const resumed = this.#kind.resume(this.#paths, input, plan);
+      const resumed = this.#kind.resume(this.#paths, input, plan, this.#isReadOnly);
       if (typeof resumed !== 'string') {
         this.#resumed = resumed;
       } else if (!isEmpty(input) && input.stateFile !== null) {

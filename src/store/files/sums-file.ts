@@ -159,8 +159,8 @@ export const SUMS_FILE: FileKind<SumsStart, SumsContent> = {
   },
   read: readSums,
   create: (definition, isBlank) => contentOf({ table: newTable(definition, isBlank) }),
-  resume(paths, input, plan) {
-    const resumed = resumeStored(paths, input, plan);
+  resume(paths, input, plan, isReadOnly) {
+    const resumed = resumeStored(paths, input, plan, isReadOnly);
     return typeof resumed === 'string' ? resumed : contentOf(resumed);
   },
   resize(paths, { name, sizeBytes }) {
@@ -185,10 +185,12 @@ function resumeStored(
   paths: StatePaths,
   facts: SumsFacts & Pick<PlanInput, 'found'>,
   plan: ActivationPlan,
+  isReadOnly: boolean,
 ): ResumedSums | string {
   const stored = readSums(paths, facts.definition.name);
   if (typeof stored === 'string') return stored;
-  return resumeSums({ ...stored, isCopy: stored.isCopy || isLogRestored(facts) }, facts, plan);
+  const isCopy = stored.isCopy || isLogRestored(facts);
+  return resumeSums({ ...stored, isCopy }, facts, plan, isReadOnly);
 }
 
 /** The sums as they will be after `plan` and `open`, for commands on an inactive mirror. */
@@ -197,7 +199,7 @@ export function predictSums(
   input: SumsFacts & Pick<PlanInput, 'found'>,
   plan: ActivationPlan,
 ): ResumedSums | string {
-  const resumed = resumeStored(paths, input, plan);
+  const resumed = resumeStored(paths, input, plan, true);
   const isNew = typeof resumed === 'string' && isEmpty(input) && !input.definition.readOnly;
   return isNew ? { table: newTable(input.definition, true), doubt: NO_DOUBT } : resumed;
 }

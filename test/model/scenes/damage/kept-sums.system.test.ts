@@ -150,17 +150,22 @@ describe('checksums that may be older than the data', () => {
     expect((await mirror.status()).unverifiedRanges ?? []).toEqual([]);
   });
 
-  test('name a corrupt block that a client wrote before a crash interrupted that resync', async () => {
-    const { mirror, legs, data } = await stopped();
-    for (const leg of legs) damage(leg, 0, Buffer.alloc(BLOCK, 3));
-    const client = await mirror.serve([], '--source', '0', '--yes', '--throttle', '16k/s');
-    await client.write(WRITTEN, changeBlock(data));
-    await client.flush();
-    await mirror.kill();
-    for (const leg of legs) fileAt(leg).bytes.fill(0xbd, WRITTEN, WRITTEN + BLOCK);
-    await (await mirror.serve()).read(WRITTEN, BLOCK);
-    expect((await mirror.status()).unverifiedRanges).toEqual([{ offset: WRITTEN, length: BLOCK }]);
-  });
+  test.each([[[]], [['--read-only']]])(
+    'name a corrupt block that a client wrote before such a crash, with %j',
+    async (flags) => {
+      const { mirror, legs, data } = await stopped();
+      for (const leg of legs) damage(leg, 0, Buffer.alloc(BLOCK, 3));
+      const client = await mirror.serve([], '--source', '0', '--yes', '--throttle', '16k/s');
+      await client.write(WRITTEN, changeBlock(data));
+      await client.flush();
+      await mirror.kill();
+      for (const leg of legs) fileAt(leg).bytes.fill(0xbd, WRITTEN, WRITTEN + BLOCK);
+      await (await mirror.serve([], ...flags)).read(WRITTEN, BLOCK);
+      expect((await mirror.status()).unverifiedRanges).toEqual([
+        { offset: WRITTEN, length: BLOCK },
+      ]);
+    },
+  );
 });
 
 describe('checksums on another disk', () => {
