@@ -94,7 +94,9 @@ async function searchMounted(
   const free = await runLookup(programs, 'xfs_spaceman', ['-c', 'freesp -d', mountPoint]);
   if (!free.hasSucceeded) throw new LookupFailure(`xfs_spaceman failed: ${free.complaint}`);
   addFree(layout, free.text, found);
-  found.add([{ use: OTHER_METADATA, ranges: found.left }]);
+  // XFS does not tell filefrag where a directory is.
+  const use = usedAs('metadata', 'directories, inodes, B-trees or deleted files');
+  found.add([{ use, ranges: found.left }]);
   return true;
 }
 
