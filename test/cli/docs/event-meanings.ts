@@ -41,7 +41,10 @@ export const EVENTS: readonly EventRow[] = [
     'a [loop device](legs.md#if-a-leg-is-mounted) covers a leg; it has written to it',
   ],
   [['leg-undisturbed'], 'what `leg-gone` or `leg-exposed` has reported is over'],
-  [['leg-repair'], '[bad sectors](troubleshooting.md#some-reads-fail) are rewritten from another leg'],
+  [
+    ['leg-repair'],
+    '[bad sectors](troubleshooting.md#some-reads-fail) are rewritten from another leg',
+  ],
   [
     ['bytes-unreadable', 'bytes-lost'],
     'no leg can read some bytes; `recovery skip` has given them up',
