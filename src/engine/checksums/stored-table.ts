@@ -143,15 +143,11 @@ export class StoredTable {
    * A table for this size, in which the zones of `open` are open, too. It keeps the sums of the blocks that
    * are whole with both sizes. Its journal gets another place, and `change` is applied to its records.
    */
-  rewritten(sizeBytes: number, open: ByteRanges = [], change?: RecordChange): StoredTable {
-    return this.#rewrite(sizeBytes, open, change, false);
-  }
-
-  #rewrite(
+  rewritten(
     sizeBytes: number,
-    open: ByteRanges,
-    change: RecordChange | undefined,
-    endsSector: boolean,
+    open: ByteRanges = [],
+    change?: RecordChange,
+    endsSector = false,
   ): StoredTable {
     const { layout, directory } = this.content;
     const isMerged = resizedLayout(layout, sizeBytes).pageBytes !== layout.pageBytes;
@@ -187,7 +183,7 @@ export class StoredTable {
   withNewSector(): StoredTable {
     const { ring } = this.content;
     const hasOne = ring.isLastEmpty && ring.lastSector > ring.tail;
-    const table = hasOne ? this : this.#rewrite(this.layout.sizeBytes, [], undefined, true);
+    const table = hasOne ? this : this.rewritten(this.layout.sizeBytes, [], undefined, true);
     table.#claimsLastSector = table.content.ring.isLastEmpty;
     return table;
   }
