@@ -3,7 +3,7 @@
  * leg, except a new one that lacked every region when this engine started: it has only a stranger's data.
  * A change of the legs leaves the marked regions torn, so this exception applies to each new leg.
  */
-import type { RegionIndex } from '../../core/units.ts';
+import type { LegIndex, RegionIndex } from '../../core/units.ts';
 import { allLegs, has, type LegMask, maskWhere, NO_LEGS, without } from '../../engine/leg-mask.ts';
 import { chunkOf } from './keys-and-chunks.ts';
 import { unfilledKey } from './log-summary.ts';
@@ -21,15 +21,11 @@ export class TornRegions {
   constructor({ view, mode }: NodeSession, snapshot: Answer, { outOfSync, unconfirmed }: Facts) {
     const { legs, regionCount } = view.table;
     this.#view = view;
+    const isEmpty = (leg: LegIndex): boolean =>
+      find(snapshot, unfilledKey(legs[leg] as string).key) !== undefined &&
+      outOfSync.every((mask, region) => has((mask & ~(unconfirmed[region] ?? 0)) as LegMask, leg));
     // In a shared mirror, other nodes copy regions without this one's knowledge.
-    this.#emptyLegs = maskWhere(
-      mode === 'shared' ? 0 : legs.length,
-      (leg) =>
-        find(snapshot, unfilledKey(legs[leg] as string).key) !== undefined &&
-        outOfSync.every((mask, region) =>
-          has((mask & ~(unconfirmed[region] ?? 0)) as LegMask, leg),
-        ),
-    );
+    this.#emptyLegs = mode === 'shared' ? NO_LEGS : maskWhere(legs.length, isEmpty);
     if (this.#emptyLegs === NO_LEGS) return;
     for (let region = 0 as RegionIndex; region < regionCount; region++) {
       if (this.#isTorn(region)) this.#uncopied.add(region);
