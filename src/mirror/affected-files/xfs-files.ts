@@ -100,8 +100,6 @@ async function searchMounted(
   return true;
 }
 
-const OTHER_METADATA = usedAs('metadata', 'inodes, B-trees or deleted files');
-
 interface XfsLayout {
   readonly uuid: string;
   field(name: (typeof FIELDS)[number]): number;
@@ -186,7 +184,7 @@ async function search(
   const [free = ''] = await ask(['freesp -d']);
   addFree(layout, free, found);
   if (!isWhole) throw new LookupFailure('xfs_db cannot list all directories');
-  found.add([{ use: OTHER_METADATA, ranges: found.left }]);
+  found.add([{ use: usedAs('metadata', 'inodes, B-trees or deleted files'), ranges: found.left }]);
 }
 
 const FIELDS = [
