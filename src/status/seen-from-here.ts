@@ -87,7 +87,7 @@ function withoutTakeover({ nodes, standbys }: MirrorStatus, advice: Advice): Adv
   if (others.length === 0 || !advice.some(restartsFromLeg)) return advice;
   const hosts = [...new Set(others.map(({ host }) => quoted(host)))].join(' and ');
   const first = step(
-    `to go on with the version of another leg, first deactivate the mirror on ${hosts}; \`status\` then prints the command`,
+    `to continue with the version of another leg, first deactivate the mirror on ${hosts}; \`status\` then prints the command`,
   );
   return [...advice.filter((way) => !restartsFromLeg(way)), first];
 }
